@@ -17,7 +17,7 @@ import sys
 import threading
 import time
 import weakref
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from typing import Any, List
 
 import pytest
@@ -440,6 +440,30 @@ def test_close_by_another_task_ends_the_block(endpoints: str) -> None:
             await task
 
     asyncio.run(work())
+
+
+@pytest.mark.parametrize("has_session", [False, True])
+def test_close_ends_the_endless_calls_of_threads(cell: Cell, replica: Replica, has_session: bool,
+                                                 monkeypatch: pytest.MonkeyPatch) -> None:
+    client = lockd.connect(cell.endpoints, timeout=None, lease=60)
+    assert client.open_session() if has_session else not client.exists("loss/closing")
+    monkeypatch.setattr("lockd.threads.OPENING", 0.1)
+    monkeypatch.setattr("lockd.threads.CLOSING", 0.1)
+    replica.pause()
+    with ThreadPoolExecutor() as pool:
+        get, tree, put = (pool.submit(client.get, "loss/closing"),
+                          pool.submit(client.list, "loss", recursive=True),
+                          pool.submit(client.put, f"loss/unsure-{has_session}", ""))
+        waiting = wait([get, tree, put], 0.2).not_done
+        client.close()
+        hanging = wait(waiting, 30).not_done
+        replica.resume()
+    assert len(waiting) == 3 and not hanging
+    assert isinstance(get.exception(), lockd.Invalid) and "closed" in str(tree.exception())
+    # A write that may have been sent must not be reported as not executed.
+    assert isinstance(put.exception(), lockd.OutcomeUnknown) or (
+        isinstance(put.exception(), lockd.Invalid)
+        and cell.lockctl("stat", f"loss/unsure-{has_session}").returncode == 66)
 
 
 def test_close_ends_all_calls_of_asyncio(cell: Cell, replica: Replica) -> None:

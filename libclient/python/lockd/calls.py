@@ -7,7 +7,7 @@ import operator
 from typing import Any, Iterable, List, Optional
 
 from lockd._native import ffi, lib
-from lockd.core import ANSWERED, Deadline, NeedSession, Owned, Session, Steps, read
+from lockd.core import ANSWERED, Deadline, NeedSession, Owned, Read, Session, Steps, read
 from lockd.errors import Invalid, NotFound, SessionEnded, answer_error
 from lockd.names import LOCAL, encode, full_name
 from lockd.options import milliseconds
@@ -114,8 +114,8 @@ def open_session(client: Owned, timeout: Optional[float]) -> Steps[SessionStatus
 
 def valid(client: Owned, sequencer: str, timeout: Optional[float]) -> Steps[bool]:
     ms, text = milliseconds(timeout), encode(sequencer)
-    answer = yield lambda note: lib.lockd_check_async(
-        client.pointer, text, ms, ANSWERED, note)
+    answer = yield Read(lambda note: lib.lockd_check_async(
+        client.pointer, text, ms, ANSWERED, note))
     if answer.rc != lib.LOCKD_OK:
         raise answer_error(answer, sequencer, advice={
             lib.LOCKD_E_DENIED: "the check requires the right to read the lock's node",

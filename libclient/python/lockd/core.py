@@ -97,6 +97,16 @@ Begin = Callable[[Any], Any]
 
 
 @dataclass
+class Read:
+    """A Begin of a call that changes nothing, so that close() can end the wait for it."""
+
+    begin: Begin
+
+    def __call__(self, note: Any) -> Any:
+        return self.begin(note)
+
+
+@dataclass
 class NeedSession:
     """Return a Session, and open it first if there is none."""
 
@@ -252,7 +262,7 @@ Starter = Callable[[Any, Any, int, Any], Any]
 def read(client: Owned, subject: str, starter: Starter, timeout: Optional[float]) -> Steps[Any]:
     """A call that changes nothing.  Returns its answer."""
     deadline = Deadline(timeout)
-    answer = yield lambda note: starter(client.pointer, ffi.NULL, deadline.left_ms, note)
+    answer = yield Read(lambda note: starter(client.pointer, ffi.NULL, deadline.left_ms, note))
     if answer.rc != lib.LOCKD_OK:
         raise answer_error(answer, subject)
     return answer

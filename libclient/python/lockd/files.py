@@ -126,7 +126,7 @@ class Files:
 
         batch = self._expected.copy()
         names = list({name for expected in batch for name in expected.names})
-        answers: List[Any] = yield [begin(name) for name in names]
+        answers: List[Any] = yield [core.Read(begin(name)) for name in names]
         was_set = lib.lockd_watch_current(watch.pointer)  # Else older events may still come.
         for name, answer in zip(names, answers):
             if was_set and answer.rc in GONE and name in self._files:
@@ -213,7 +213,7 @@ class Files:
                 self._client.pointer, path, ffi.NULL, deadline.left_ms, core.ANSWERED, note)
 
         names = list(itertools.islice(self._unread, AT_ONCE))
-        answers: List[Any] = yield [begin(name) for name in names]
+        answers: List[Any] = yield [core.Read(begin(name)) for name in names]
         for name, answer in zip(names, answers):
             if answer.rc == lib.LOCKD_OK:
                 self._files[name] = File(name, bytes_of(answer.content, answer.content_size),

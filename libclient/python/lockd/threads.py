@@ -7,14 +7,16 @@ import collections
 import contextlib
 import functools
 import logging
+import math
 import os
 import time
-from typing import TYPE_CHECKING, Any, Callable, Deque, List, Optional, Sequence, Tuple, TypeVar
+from typing import (TYPE_CHECKING, Any, Callable, Deque, List, Optional, Sequence, Set, Tuple,
+                    TypeVar)
 
 from lockd import green
 from lockd._native import ffi, lib
 from lockd.core import ANSWERED, TRY, Begin, Deadline, Holder, NeedSession, Owned, Pause
-from lockd.core import Session, Steps, Within, log, open_session, unavailable
+from lockd.core import Read, Session, Steps, Within, log, open_session, unavailable
 from lockd.errors import Error, Unavailable, error_of, text_of
 from lockd.exits import close_at_exit
 from lockd.options import Options, new_client
@@ -28,6 +30,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 CLOSING = 3.0  # How long close() waits for a cell that is out of reach.
+OPENING = 10.0  # Without a timeout: seconds of one attempt to open a session, so close() ends it.
 
 _LEVELS = {lib.LOCKD_DEBUG: logging.DEBUG, lib.LOCKD_INFO: logging.INFO,
            lib.LOCKD_WARNING: logging.WARNING}
@@ -74,12 +77,19 @@ class Calls:
             left = deadline.left
             # After a signal, Python runs its handler here.  That may raise, as Ctrl-C does.
             news = self._inbox.take(left)
+            if news is not None and news.kind != lib.NEWS_ANSWER:
+                return [Refusal(lib.LOCKD_E_CLOSED) for _ in self._answers]
             if news is not None:
                 self._answers[news.tag] = ffi.gc(news.answer, lib.lockd_answer_free)
                 self.waiting -= 1
             elif left == 0:
                 break
         return self._answers
+
+    def abandon(self) -> None:
+        """Ends the wait, also from another thread.  Only for calls that change nothing."""
+        self._wake = self._inbox.waker()  # Kept, because freeing it would withdraw its news.
+        self._wake()
 
 
 class Opening:
@@ -141,6 +151,7 @@ class Link:
         if rc != lib.LOCKD_OK:
             raise error_of(rc, "connect")
         self._session: Optional[Session] = None
+        self._reads: Set[Calls] = set()  # That threads wait for.  Other calls end with the session.
         self._opener = Mutex()
         self._opening: Optional[Opening] = None
         self._later: Deque[Tuple[float, Callable[[], None]]] = collections.deque()
@@ -174,9 +185,9 @@ class Link:
                     self._await_mirrors(step)
                     result = None
                 elif isinstance(step, list):
-                    result = Calls(step).wait()
+                    result = self._call(step)
                 else:
-                    result = Calls([step]).wait()[0]
+                    result = self._call([step])[0]
         except StopIteration as done:
             return done.value  # type: ignore[no-any-return]
         finally:
@@ -207,6 +218,8 @@ class Link:
         self._wake()
         for stream in self.streams:
             stream.close()
+        for read in self._reads.copy():
+            read.abandon()
         deadline = self._closing_deadline()
         calls = self._end(self._session, deadline)
 
@@ -220,6 +233,18 @@ class Link:
         """In a child process: what the parent holds is not the child's."""
         if self._session is not None:
             self._session.end_holders()
+
+    def _call(self, begins: Sequence[Begin]) -> List[Any]:
+        calls = Calls(begins)
+        if not (begins and isinstance(begins[0], Read)):
+            return calls.wait()
+        try:
+            self._reads.add(calls)
+            if self.closed:
+                calls.abandon()
+            return calls.wait()
+        finally:
+            self._reads.discard(calls)
 
     def _closing_deadline(self) -> Deadline:
         return Deadline(min(CLOSING, self.options.timeout))
@@ -283,6 +308,7 @@ class Link:
             is_new = opening is None
             if opening is None:
                 seconds = max(TRY, self.options.timeout)
+                seconds = OPENING if seconds == math.inf else seconds
                 attempt = Deadline(seconds if timeout is None else min(timeout, seconds))
                 opening = self._opening = Opening(
                     open_session(self.client, self.options, self.inbox.note(), attempt), attempt)
@@ -298,7 +324,9 @@ class Link:
                 if is_new or session.alive:
                     return session
             except Unavailable:
-                if deadline.left == 0 or self.closed:
+                if self.closed:
+                    raise error_of(lib.LOCKD_E_CLOSED, "session") from None
+                if deadline.left == 0:
                     raise
 
     def _attend(self) -> None:

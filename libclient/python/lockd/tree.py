@@ -11,7 +11,7 @@ from typing import Any, Container, List, Optional, Tuple
 
 from lockd import calls, writes
 from lockd._native import ffi, lib
-from lockd.core import ANSWERED, Begin, Deadline, NeedSession, Owned, Session, Steps
+from lockd.core import ANSWERED, Begin, Deadline, NeedSession, Owned, Read, Session, Steps
 from lockd.errors import Conflict, Denied, Invalid, NotFound, answer_error
 from lockd.grant import Guard
 from lockd.names import full_name, path_in_cell
@@ -63,7 +63,7 @@ def list_tree(client: Owned, name: str, timeout: Optional[float], options: Any =
     while pages:
         batch = pages[-AT_ONCE:]
         del pages[-AT_ONCE:]
-        answers: List[Any] = yield [begin(*page) for page in batch]
+        answers: List[Any] = yield [Read(begin(*page)) for page in batch]
         for (directory, _), answer in zip(batch, answers):
             if answer.rc != lib.LOCKD_OK:
                 if answer.rc in (GONE if directory else empty):
@@ -182,5 +182,5 @@ def _existing(client: Owned, names: List[str], timeout: Optional[float]) -> Step
         return lambda note: lib.lockd_stat_node_async(client.pointer, full_name(name), ffi.NULL,
                                                       milliseconds(timeout), ANSWERED, note)
 
-    answers: List[Any] = yield [begin(name) for name in names]
+    answers: List[Any] = yield [Read(begin(name)) for name in names]
     return [name for name, answer in zip(names, answers) if answer.rc != lib.LOCKD_E_NO_NODE]
