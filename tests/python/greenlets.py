@@ -112,6 +112,13 @@ def lockctl_lets_others_run(name: str) -> None:
         cell.lockctl("create", name)
         raise AssertionError("the exit status was lost")
 
+    def put_on_thread() -> bool:
+        with contextlib.suppress(lockd.CommandFailed):
+            return cell.lockctl("put", name, "2").status == 0
+        return False
+
+    assert on_real_thread(put_on_thread) == (cell.get(name).text == "2") == (KIND == "eventlet")
+
 
 @scenario
 def streams_let_others_run(name: str) -> None:

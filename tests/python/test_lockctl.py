@@ -8,13 +8,18 @@ import io
 import json
 import os
 import pathlib
+import signal
+import subprocess
+import sys
 import tarfile
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Callable
 
 import pytest
 from harness import protection
 from harness.cell import Cell
 from harness.group import Group
+from harness.tap import wait_for
 from shells import become_admin
 
 import lockd
@@ -68,7 +73,7 @@ def test_each_cell_object_keeps_its_identity(connect: Any, cell: Cell, top: str,
     principal = user.lockctl("whoami").objects[0]["principal"]
     assert principal == user.whoami() != protection.ADMIN
     with pytest.raises(lockd.Denied):
-        user.lockctl("quota", "/ls/local", "--nodes", "1")
+        user.lockctl("quota", "/ls/local", "--nodes", 1)
 
     admin.put(f"{top}/secret", "1")
     admin.add_principals(top, protection.ADMIN)
@@ -88,12 +93,14 @@ def test_failures_raise_the_usual_exceptions(connect: Any, endpoints: str, nowhe
     cell.lockctl("put", "--if-lock", held.sequencer, f"{top}/file", "1")
     held.release()
     unmet = json.dumps({"if": [{"name": top, "exists": False}],
-                        "then": [{"op": "get", "name": top}]})
+                        "else": [{"op": "get", "name": f"{top}/file"}]})
     for kind, text, arguments in [
             (lockd.LockLost, "lock", ("put", "--if-lock", held.sequencer, f"{top}/file", "2")),
             (lockd.NotFound, f"{top}/none", ("stat", f"{top}/none")),
             (lockd.Conflict, "not empty", ("rm", top)),
-            (lockd.Conflict, "exit status 80", ("txn", "--quiet")),
+            (lockd.CommandFailed, "exit status 80.*to get the output$", ("txn",)),
+            (lockd.Invalid, "stdin=", ("put", top, "x" * 200_000)),
+            (lockd.Invalid, "Unicode", ("ls", "\ud800")),
             (lockd.Invalid, "unknown option", ("ls", "--colour")),
             (lockd.Invalid, "separately", ("acl ls",)),
             (lockd.Invalid, "separately", ()),
@@ -102,6 +109,8 @@ def test_failures_raise_the_usual_exceptions(connect: Any, endpoints: str, nowhe
             (lockd.Invalid, "--once", ("top",))]:
         with pytest.raises(kind, match=text):
             cell.lockctl(*arguments, stdin=unmet)
+    done = cell.lockctl("txn", stdin=unmet, check=False)
+    assert (done.status, done.objects[0]["results"][0]["content"]) == (80, "1")
     assert cell.lockctl("top", "--once").objects
     with pytest.raises(lockd.Unavailable):
         connect(nowhere).lockctl("ls", timeout=0)
@@ -110,9 +119,13 @@ def test_failures_raise_the_usual_exceptions(connect: Any, endpoints: str, nowhe
 def test_a_program_that_is_missing_or_dies(fake: Callable[[str], None], nowhere: str,
                                            monkeypatch: pytest.MonkeyPatch) -> None:
     with lockd.connect(nowhere) as cell:
-        fake("echo weak; exit 1")
-        with pytest.raises(lockd.CommandFailed, match="exit status 1.*weak"):
-            cell.lockctl("health")
+        fake("exit 1")
+        before = signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+        try:
+            with pytest.raises(lockd.CommandFailed, match="SIGCHLD"):
+                cell.lockctl("health")
+        finally:
+            signal.signal(signal.SIGCHLD, before)
         fake("kill -9 $$")
         with pytest.raises(lockd.OutcomeUnknown, match="signal 9"):
             cell.lockctl("rm", "a")
@@ -136,6 +149,32 @@ def test_cancelling_ends_the_process(fake: Callable[[str], None], tmp_path: path
     asyncio.run(main())
     with pytest.raises(ProcessLookupError):
         os.kill(int((tmp_path / "pid").read_text()), 0)
+
+
+def test_close_ends_the_process(connect: Any, fake: Callable[[str], None], tmp_path: pathlib.Path,
+                                nowhere: str) -> None:
+    fake("echo $$ >new; mv new pid; exec sleep 20")
+    cell = connect(nowhere)
+    with ThreadPoolExecutor() as pool:
+        call = pool.submit(cell.lockctl, "ls")
+        wait_for("the process", (tmp_path / "pid").exists, 30)
+        cell.close()
+        with pytest.raises(lockd.OutcomeUnknown, match=r"close\(\) has ended it"):
+            call.result()
+    with pytest.raises(ProcessLookupError):
+        os.kill(int((tmp_path / "pid").read_text()), 0)
+
+
+def test_the_end_of_the_program_ends_the_process(fake: Callable[[str], None],
+                                                 tmp_path: pathlib.Path, nowhere: str) -> None:
+    fake("trap 'kill $!; touch ended; exit' TERM; sleep 60 & touch started; wait")
+    subprocess.run([sys.executable, "-Bc", f"""if True:
+        import lockd, os, threading, time
+        cell = lockd.connect({nowhere!r})
+        threading.Thread(target=cell.lockctl, args=["ls"], daemon=True).start()
+        while not (os.path.exists("started") and list(cell._link.streams)):
+            time.sleep(0.01)"""], cwd=tmp_path, check=True)
+    wait_for("its end", (tmp_path / "ended").exists, 30)
 
 
 def test_a_temporary_cell_replaces_the_real_one(nowhere: str) -> None:

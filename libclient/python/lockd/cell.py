@@ -324,16 +324,17 @@ class Cell(Locks):
 
     # -------------------------------------------------------------- lockctl
 
-    def lockctl(self, *arguments: Argument, stdin: Content = b"",
+    def lockctl(self, *arguments: Argument, stdin: Content = b"", check: bool = True,
                 timeout: Optional[float] = None) -> Output:
         """Runs a command of the program lockctl, with this cell object's endpoints and identity:
         lockctl("import", "--delete", "conf", "app").  It has its own session, and `timeout` applies
-        to each request.  After a failure, a command with several steps may be partly done.
+        to each request.  After a failure, a command with several steps may be partly done.  With
+        check=False, an exit status other than 0 is returned instead of raised.
 
         Raises: NotFound, Conflict, LockLost, Denied, Unavailable, OutcomeUnknown, Invalid,
         CommandFailed."""
-        return self._connected().run(lockctl.run(
-            self._options, arguments, stdin, self._options.timeout if timeout is None else timeout))
+        link = self._connected()
+        return link.run(lockctl.run(link, arguments, stdin, check, timeout))
 
     # ------------------------------------------------------------- lifetime
 

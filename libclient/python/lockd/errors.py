@@ -84,7 +84,7 @@ class SelfDeadlock(Invalid):
 
 
 class CommandFailed(Error):
-    """lockctl is missing, or its command has failed for a reason that has no other exception."""
+    """lockctl can't be run, or its command has failed for a reason that has no other exception."""
 
 
 # By result of the library: the next step, where the general one doesn't fit a call.

@@ -75,7 +75,7 @@ class Bell:
 
     @staticmethod
     def is_patched(module: str) -> bool:
-        """Whether the package has patched the module "threading" or "socket"."""
+        """Whether the package has patched this module, such as "threading"."""
         raise NotImplementedError
 
     @staticmethod
@@ -195,6 +195,11 @@ def is_stopped() -> bool:
 
 def has_green_threads() -> bool:
     return any(kind.is_patched("threading") for kind in _KINDS)
+
+
+def can_start_process() -> bool:
+    """False where the Popen of gevent would start a process, and then fail to watch it."""
+    return not GeventBell.is_patched("subprocess") or threading.get_native_id() == os.getpid()
 
 
 def original(module: str, name: str) -> Any:

@@ -34,6 +34,7 @@ class Link:
         self.loop = asyncio.get_running_loop()
         self.closed = False
         self._ended = False  # The loop doesn't drive the client any more.
+        self.streams: WeakBag[Any] = WeakBag()  # Processes of lockctl, to close with the cell.
         self.mirrors: WeakBag[Follower] = WeakBag()
         self._changes = Changes()
         self.inbox = Inbox()
@@ -112,6 +113,8 @@ class Link:
         if self.closed:
             return
         self.closed = True
+        for stream in self.streams:
+            stream.close()
         session = self._session
         try:
             if session is not None:
