@@ -380,6 +380,10 @@ void commands_request(struct service *s, const struct service_request *request,
     } else if (request->op == OP_NODE_TXN) {
         outcome = txn_encode(s, request, &command.txn_body, &refused);
     }
+    if (outcome == SERVICE_BAD_NAME) {
+        name_refuse(s, request, refused, /* quote= */ true);
+        return;
+    }
     if (outcome != SERVICE_DONE) {
         /* The request is borrowed only for this call. */
         struct service_reply *reply = reply_to(s, request, outcome);

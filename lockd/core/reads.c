@@ -14,6 +14,7 @@
 #include "lockd/core/access.h"
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/core.h"
+#include "lockd/core/exceeded.h"
 #include "lockd/core/group.h"
 #include "lockd/core/locks.h"
 #include "lockd/core/operators.h"
@@ -92,15 +93,22 @@ bool name_path(const struct service *s, struct bytes name, bool prefix, struct b
     return true;
 }
 
-/* A member that lags may not know the name of a new cell.  So in a group only the master
- * refuses a name for its cell. */
-enum service_outcome name_refusal(const struct service *s, struct bytes name)
+/* Whether the name is wrong only in its cell, which a newer state may know from a group. */
+static bool is_of_unknown_cell(const struct service *s, struct bytes name)
 {
     struct bytes cell, path;
-    return s->in_group && s->epoch == 0 && split_name(name, /* prefix= */ true, &cell, &path) &&
-                   group_name_valid(cell) && !is_this_cell(s, cell)
-               ? SERVICE_NOT_MASTER
-               : SERVICE_BAD_NAME;
+    return split_name(name, /* prefix= */ true, &cell, &path) && group_name_valid(cell) &&
+           !is_this_cell(s, cell);
+}
+
+/* Whether this replica may refuse the name of an unknown cell from its own state, which may lag.
+ * The followers of a group never may.  A present or former master may only if the request accepts
+ * an old state, because its clients expect the newest. */
+static bool refuses_at_once(const struct service *s, const struct service_request *request)
+{
+    const bool accepts_old =
+        operation_is(request->op, OP_HAS_LEVEL) && request->level >= SERVICE_SEQUENTIAL;
+    return s->epoch != 0 ? accepts_old : !s->in_group && (accepts_old || !s->was_master);
 }
 
 /* ---------------------------------------------------------------- requests */
@@ -238,7 +246,38 @@ void read_denied(struct service *s, uint64_t now_ms, const struct service_reques
     }
 }
 
+void name_refuse(struct service *s, const struct service_request *request, struct bytes name,
+                 bool quote)
+{
+    if (!is_of_unknown_cell(s, name) || refuses_at_once(s, request)) {
+        struct service_reply *reply = reply_to(s, request, SERVICE_BAD_NAME);
+        if (quote) {
+            reply->refused_path = keep_copy(s, name);
+            exceeded_by_name(s, name, reply);
+        }
+        return;
+    }
+    uint8_t *names;
+    name.size = quote ? name.size : 0;
+    struct pending_read *read = read_queue(s, s->now_ms, request, name.size, &names);
+    if (read != NULL) {
+        read->bad_name = true;
+        read->path_size = (uint16_t)name.size;
+        copy_bytes(names, name);
+    }
+}
+
 /* ----------------------------------------------------------------- answers */
+
+/* The name was unknown when the request arrived, and the round shows that the state was current. */
+static void answer_bad_name(struct service *s, const struct pending_read *read,
+                            const uint8_t *names)
+{
+    struct service_reply *reply = reply_add(s, read->client, read->tag, read->op, SERVICE_BAD_NAME);
+    if (read->path_size > 0) {
+        reply->refused_path = keep_copy(s, bytes_of(names, read->path_size));
+    }
+}
 
 static enum lease_rc answer_get(struct service *s, struct bytes path,
                                 struct service_reply *reply)
@@ -437,8 +476,10 @@ bool reads_answer(struct service *s, uint64_t confirmed)
         if (!read_fits(s, read)) {
             return false;
         }
-        if (read->op != 0 &&
-            !(s->in_group && parked_take(s, read, names->data + names->first))) {
+        if (read->op != 0 && read->bad_name) {
+            answer_bad_name(s, read, names->data + names->first);
+        } else if (read->op != 0 &&
+                   !(s->in_group && parked_take(s, read, names->data + names->first))) {
             read_answer(s, read, names->data + names->first);
         }
         drop_oldest(s->reads);

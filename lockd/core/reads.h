@@ -32,14 +32,17 @@ struct pending_read {
     uint8_t mode; /* LOCK_CHECK. */
     bool named;   /* LOCK_LIST, SESSION_LIST: only the lock at the path. */
     bool sees_all; /* SESSION_LIST: an operator has asked.  `after` is a principal. */
+    bool bad_name; /* Refuse the request.  In place of the path is the name to quote, if any. */
 };
 
 /* Finds the path below /ls/<cell>/.  With `prefix`, a number will be added to it, so it may end
  * with a slash.  False: the name is invalid, or belongs to another cell. */
 bool name_path(const struct service *s, struct bytes name, bool prefix, struct bytes *ret_path);
 
-/* The outcome for a name that name_path() has refused. */
-enum service_outcome name_refusal(const struct service *s, struct bytes name);
+/* Refuses a request for a name that name_path() has rejected.  If the name's cell is unknown, this
+ * may take a confirmation round.  With `quote`, the reply repeats the name. */
+void name_refuse(struct service *s, const struct service_request *request, struct bytes name,
+                 bool quote);
 
 /* For a GROUP_QUERY, `path` is the encoded query. */
 void read_request(struct service *s, uint64_t now_ms, const struct service_request *request,

@@ -70,6 +70,7 @@ void service_update_mastership(struct service *s)
         return;
     }
     if (old_epoch != 0) {
+        s->was_master = true;
         backlog_lost(s);
         commands_lost(s);
         reads_lost(s);
@@ -236,7 +237,7 @@ void service_request(struct service *s, uint64_t now_ms, const struct service_re
     }
     struct bytes path = bytes_of(NULL, 0);
     if (is_named(request) && !name_path(s, request->name, request->sequential, &path)) {
-        reply_to(s, request, name_refusal(s, request->name));
+        name_refuse(s, request, request->name, /* quote= */ false);
         return;
     }
     if (operation_is(request->op, OP_IS_NUMBERED)) {

@@ -54,20 +54,20 @@ struct watch_page {
 
 /* ------------------------------------------------------------------ requests */
 
-/* SERVICE_DONE if all names are valid.  Returns the size of their paths. */
-static enum service_outcome page_paths(const struct service *s,
-                                       const struct service_request *request, size_t *ret_bytes)
+/* Returns the size of the watches' paths.  False: a name is invalid, and the request is refused. */
+static bool page_paths(struct service *s, const struct service_request *request, size_t *ret_bytes)
 {
     size_t bytes = 0;
     for (uint32_t i = 0; i < request->watches_count; i++) {
         struct bytes path;
         if (!name_path(s, request->watches[i].name, /* prefix= */ false, &path)) {
-            return name_refusal(s, request->watches[i].name);
+            name_refuse(s, request, request->watches[i].name, /* quote= */ false);
+            return false;
         }
         bytes += path.size;
     }
     *ret_bytes = bytes;
-    return SERVICE_DONE;
+    return true;
 }
 
 static void page_fill(const struct service *s, struct watch_page *page,
@@ -132,9 +132,7 @@ static void page_drop(struct service *s)
 void watch_request(struct service *s, uint64_t now_ms, const struct service_request *request)
 {
     size_t bytes = 0;
-    const enum service_outcome named = page_paths(s, request, &bytes);
-    if (named != SERVICE_DONE) {
-        reply_to(s, request, named);
+    if (!page_paths(s, request, &bytes)) {
         return;
     }
     if (request->watches_count > SERVICE_WATCHES_PAGE) {

@@ -109,6 +109,45 @@ static void names_of_the_group(void **state)
     pair_free(&p);
 }
 
+/* A master that was deposed before its cell joined the group must not refuse the group's names. */
+static void old_master_refuses_no_name(void **state)
+{
+    (void)state;
+    struct pair p = pair_start(3);
+    const uint32_t m = await_master(p.west);
+    const struct service_watch watch = {.watch = 1, .name = word("/ls/g/w")};
+    const struct service_request put = about(OP_NODE_PUT, "/ls/g/w");
+    const struct service_txn txn = {.then = &put, .then_count = 1};
+    struct service_request requests[] = {
+        about(OP_NODE_GET, "/ls/g/w"), about(OP_NODE_PUT, "/ls/g/w"),
+        about(OP_NODE_PUT, "/ls/local/w"), request_of(OP_NODE_TXN, next_tag(), 0),
+        request_of(OP_WATCH_ADD, next_tag(), 0)};
+    const size_t count = sizeof requests / sizeof requests[0];
+    requests[2].guard = (struct lease_guard){.path = word("/ls/g/w"), .token = 1};
+    requests[3].txn = &txn;
+    requests[4].watches = &watch;
+    requests[4].watches_count = 1;
+    for (size_t i = 0; i < count; i++) {
+        const struct service_reply *reply = &execute(p.west, &requests[i])->reply;
+        assert_int_equal(reply->outcome, SERVICE_BAD_NAME);
+        assert_int_equal(reply->refused_path.size, i == 2 || i == 3 ? strlen("/ls/g/w") : 0);
+    }
+
+    /* In the first turn it still acts as the master, and in the second it has stepped down. */
+    p.west->replica[m].cut = true;
+    for (int turn = 0; turn < 2; turn++) {
+        for (size_t i = 0; i < count; i++) {
+            requests[i].tag = next_tag();
+            submit(p.west, m, &requests[i]);
+        }
+        pass(p.west, 3000);
+        for (size_t i = 0; i < count; i++) {
+            assert_int_equal(outcome_of(p.west, requests[i].tag), SERVICE_NOT_MASTER);
+        }
+    }
+    pair_free(&p);
+}
+
 static void every_read_is_directed(void **state)
 {
     (void)state;
@@ -252,6 +291,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(bad_orders_take_no_slot),
         cmocka_unit_test(names_of_the_group),
+        cmocka_unit_test(old_master_refuses_no_name),
         cmocka_unit_test(every_read_is_directed),
         cmocka_unit_test(deadlines_move_with_the_directory),
         cmocka_unit_test(the_master_thaws),
