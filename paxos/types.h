@@ -54,7 +54,8 @@ enum {
     PAXOS_LEVEL_TWOPHASE = 8,           /* LEASE_CMD_TWOPHASE_START, LEASE_CMD_TWOPHASE_STEP. */
     PAXOS_LEVEL_ENDING = 9,             /* LEASE_CMD_SESSION_END. */
     PAXOS_LEVEL_EPHEMERAL = 10,         /* Commands of LEASE_VERSION_EPHEMERAL. */
-    PAXOS_LEVEL_NEWEST = PAXOS_LEVEL_EPHEMERAL,
+    PAXOS_LEVEL_FORWARDING = 11,        /* Followers' links for clients, and read replicas. */
+    PAXOS_LEVEL_NEWEST = PAXOS_LEVEL_FORWARDING,
 };
 
 /* The level of this build.  It is a variable so that the upgrade tests in tests/process can

@@ -67,6 +67,8 @@ enum {
     FIELD(NUMBER, heard_ms_ago, "heard_ms_ago", LENIENT, \
           "The age of the last message from this replica.", WIRE_WITH(heard)) \
     FIELD(BOOL, learner, "learner", OPTIONAL, "The replica has no vote yet.") \
+    FIELD(BOOL, read_replica, "read_replica", OPTIONAL, \
+          "The replica is a read replica: it has no vote, and gets none unless it is promoted.") \
     FIELD(NUMBER, durable_slot, "durable_slot", OPTIONAL, \
           "The last slot on the replica's disk.  The master reports this member and the " \
           "following ones for all replicas, a follower only for itself.") \
@@ -97,6 +99,7 @@ struct wire_member {
     FIELD(BOOL, group_given_up, "group_given_up", OPTIONAL, \
           "The group has removed the cell as lost, so it only redirects clients.") \
     FIELD(NUMBER, replica, "replica", REQUIRED, "The id of the answering replica.") \
+    FIELD(NUMBER, via, "via", OPTIONAL, "The replica that forwards this connection, if any.") \
     FIELD(TEXT, role, "role", REQUIRED, "One of master, follower, candidate and forming.") \
     FIELD(BOOL, serving, "serving", REQUIRED, "This replica serves clients as the master.") \
     FIELD(NUMBER, master, "master_id", OPTIONAL, "The master's id, if known.") \

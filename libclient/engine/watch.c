@@ -442,6 +442,7 @@ void watches_notified(struct engine *e, uint64_t now_ms, const struct wire_notif
         link_refused(e, now_ms, n->master);
         break;
     case WIRE_CACHE_INVALIDATE: /* Not about watches. */
+    case WIRE_CLIENT_LEAVE:
     case WIRE_NO_NOTICE:
         break;
     }

@@ -156,7 +156,7 @@ static void forget_request(struct audit *a, struct request *r)
 static bool is_logged(const struct audit *a, enum operation method, enum wire_error error)
 {
     if (operation_is(method, OP_IS_UPKEEP) || method == OP_CELL_STATUS ||
-        method == OP_CLIENT_IDENTIFY) {
+        method == OP_CLIENT_IDENTIFY || method == OP_CLIENT_FORWARD) {
         return error == WIRE_DENIED;
     }
     if (method == OP_GROUP_RELAY) { /* See twophase.h. */

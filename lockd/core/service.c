@@ -218,6 +218,7 @@ static void request_other(struct service *s, uint64_t now_ms,
         return;
     case OP_GROUP_RELAY:     /* Is answered at once: see service_relayed(). */
     case OP_CLIENT_IDENTIFY: /* Concerns the connection: see service_identify(). */
+    case OP_CLIENT_FORWARD:  /* Concerns the connection: see forward.h. */
         refuse_request(s, request, LEASE_DENIED);
         return;
     default:

@@ -391,6 +391,7 @@ static void put_done(struct gateway *g, const struct service_reply *in,
     case OP_SESSION_END:
     case OP_GROUP_TAKE:
     case OP_GROUP_RELAY:
+    case OP_CLIENT_FORWARD:
     case OP_CELL_TRANSFER:
     case OP_CELL_STATUS:
     case OP_NODE_DELETE:

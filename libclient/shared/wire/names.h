@@ -52,7 +52,8 @@
     X(WIRE_WATCH_EVENT, "watch.event")                                                         \
     X(WIRE_WATCH_PROGRESS, "watch.progress")                                                   \
     X(WIRE_WATCH_END, "watch.end")                                                             \
-    X(WIRE_CACHE_INVALIDATE, "cache.invalidate")
+    X(WIRE_CACHE_INVALIDATE, "cache.invalidate")                                               \
+    X(WIRE_CLIENT_LEAVE, "client.leave")
 
 /* How new the state must be from which a read is answered; in the order of enum
  * service_level. */

@@ -217,6 +217,10 @@ static const struct wire_table cache_invalidate = {
                   .min = 1, .when = lists_names, .print = print_names)),
 };
 
+static const struct wire_table client_leave = {
+    .doc = "After client.forward: the client should await its replies, and then connect again.",
+    .record_size = sizeof(WIRE_RECORD)};
+
 const struct wire_table *wire_notice_params(enum wire_notice notice)
 {
     static const struct wire_table *const tables[] = {
@@ -224,6 +228,7 @@ const struct wire_table *wire_notice_params(enum wire_notice notice)
         [WIRE_WATCH_PROGRESS] = &watch_progress,
         [WIRE_WATCH_END] = &watch_end,
         [WIRE_CACHE_INVALIDATE] = &cache_invalidate,
+        [WIRE_CLIENT_LEAVE] = &client_leave,
     };
     assert((size_t)notice < sizeof tables / sizeof tables[0] && tables[notice] != NULL);
     return tables[notice];

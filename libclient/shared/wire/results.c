@@ -338,6 +338,10 @@ static const struct wire_table client_identify = WIRE_TABLE(
     WIRE_FIELD(BOOL, is_operator, "operator", OPTIONAL,
                "The principal is in the cell's list of operators."));
 
+static const struct wire_table client_forward = WIRE_TABLE(
+    WIRE_FIELD(NUMBER, master_id, "master_id", REQUIRED, "The master, which sends this reply."),
+    WIRE_FIELD(NUMBER, via, "via", OPTIONAL, "The replica that forwards the connection, if any."));
+
 static const struct wire_table group_report =
     WIRE_TABLE(WIRE_FIELD(CONTENT, content, "content", REQUIRED, "The cell's binary report.",
                           WIRE_FLAG(has_content)),
@@ -382,6 +386,7 @@ const struct wire_table *wire_method_result(enum operation method)
         [OP_MEMBER_ADD] = &member_change,
         [OP_MEMBER_REMOVE] = &member_change,
         [OP_CLIENT_IDENTIFY] = &client_identify,
+        [OP_CLIENT_FORWARD] = &client_forward,
         [OP_GROUP_ORDER] = &group_report,
         [OP_GROUP_QUERY] = &group_report,
         [OP_GROUP_TAKE] = &only_position,

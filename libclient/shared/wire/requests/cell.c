@@ -51,6 +51,10 @@ WIRE_PARAMS(OP_CLIENT_IDENTIFY, "Shows a credential, or asks for the client's pr
     WIRE_FIELD(TEXT, credential, "credential", OPTIONAL, "A credential that the cell has issued.",
                .min = 1, .max = WIRE_CREDENTIAL_MAX));
 
+const struct wire_table OP_CLIENT_FORWARD_params = {
+    .doc = "Makes any replica pass the rest of this connection on to the master.",
+    .record_size = sizeof(WIRE_RECORD)};
+
 static bool sets_history(const void *record)
 {
     return !((const struct wire_request *)record)->sets_quota;

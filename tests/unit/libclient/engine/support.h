@@ -352,6 +352,7 @@ static inline void reply_ok_at(struct world *w, const struct wire_request *to, u
     case OP_CELL_CONFIGURE:
     case OP_CELL_BACKUP:
     case OP_CLIENT_IDENTIFY:
+    case OP_CLIENT_FORWARD:
     case OP_SESSION_BIND:
     case OP_SESSION_LIST:
     case OP_SESSION_END:

@@ -14,6 +14,7 @@ static const struct wire_text names[] = {{"/ls/a", 5}, {"/ls/a/\"b\"", 9}};
 
 static const struct wire_notification notifications[] = {
     {.notice = WIRE_WATCH_PROGRESS, .revision = WIRE_NUMBER_MAX},
+    {.notice = WIRE_CLIENT_LEAVE},
     {.notice = WIRE_WATCH_END},
     {.notice = WIRE_WATCH_END, .master = {"127.0.0.1:7401", 14}, .master_id = 2},
     {.notice = WIRE_WATCH_EVENT, .watch = 7, .event = {.change = WIRE_GAP, .revision = 88}},

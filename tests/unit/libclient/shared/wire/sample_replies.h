@@ -516,6 +516,8 @@ static const struct wire_reply replies[] = {
      .given = {"web", 3}},
     {.id = {"104", 3}, .method = OP_SESSION_BIND, POSITION},
     {.id = {"104", 3}, .method = OP_SESSION_END, POSITION},
+    {.id = {"105", 3}, .method = OP_CLIENT_FORWARD, .master_id = 1},
+    {.id = {"105", 3}, .method = OP_CLIENT_FORWARD, .master_id = 1, .via = 2},
     {.id = {"104", 3}, .method = OP_SESSION_LIST, POSITION, .sessions = &sessions_page},
     {.id = {"104", 3},
      .method = OP_SESSION_KEEPALIVE,

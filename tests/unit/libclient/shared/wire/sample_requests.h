@@ -313,6 +313,7 @@ static const struct wire_request requests[] = {
     {.method = OP_CELL_OVERVIEW, .id = {"58", 2}, .limit = WIRE_OVERVIEW_MAX},
     {.method = OP_CLIENT_IDENTIFY, .id = {"59", 2}},
     {.method = OP_CLIENT_IDENTIFY, .id = {"60", 2}, .credential = {"lockd_1_2", 9}},
+    {.method = OP_CLIENT_FORWARD, .id = {"60", 2}},
 
     /* Guarded writes, files that expire, directories with content, numbered names. */
     {.method = OP_NODE_PUT,
