@@ -22,8 +22,7 @@ static bool is_spared(const struct tls_context *c, STACK_OF(X509) * chain)
            tls_is_same_ca(sk_X509_value(chain, 1), sk_X509_value(c->chain, 1));
 }
 
-/* Returns the error with which to refuse a chain that OpenSSL has accepted, or X509_V_OK. */
-static int find_objection(const struct tls_stream *stream, STACK_OF(X509) * chain)
+int tls_find_objection(const struct tls_stream *stream, STACK_OF(X509) * chain)
 {
     const struct tls_context *c = stream->context;
     X509 *certificate = sk_X509_value(chain, 0);
@@ -47,7 +46,7 @@ static int on_verified(int good, X509_STORE_CTX *store)
     struct tls_stream *stream = SSL_get_app_data(ssl);
     if (good && X509_STORE_CTX_get_error_depth(store) == 0) {
         (void)ERR_set_mark(); /* A failed signature check leaves an error. */
-        const int objection = find_objection(stream, X509_STORE_CTX_get0_chain(store));
+        const int objection = tls_find_objection(stream, X509_STORE_CTX_get0_chain(store));
         (void)ERR_pop_to_mark();
         X509_STORE_CTX_set_error(store, objection);
         good = objection == X509_V_OK;

@@ -11,6 +11,7 @@
  *     memory.c   what a source keeps across a restart
  *     stream.c   one connection
  *     tickets.c  resumed sessions
+ *     vouched.c  a certificate that another server has seen
  *     groups.c   the order of groups for key exchange
  *     names.c    the names in certificates
  *     why.c      reasons for failures
@@ -51,7 +52,8 @@ struct tls_context {
 };
 
 struct tls_stream {
-    SSL *ssl;
+    SSL *ssl;                 /* NULL: the stream is from tls_stream_vouched(). */
+    STACK_OF(X509) * vouched; /* Its verified chain. */
     struct tls_context *context;
     /* Input that OpenSSL has not read yet.  It reads all of it before a call returns. */
     const char *received;
@@ -135,6 +137,9 @@ struct tls_loading {
     STACK_OF(X509_CRL) * earlier; /* Lists that were in use; may be NULL. */
 };
 
+/* Returns the error with which to refuse a chain that OpenSSL has accepted, or X509_V_OK. */
+int tls_find_objection(const struct tls_stream *stream, STACK_OF(X509) * chain);
+
 struct tls_context *tls_context_load(const struct tls_files *files,
                                      const struct tls_loading *how,
                                      char ret_error[TLS_ERROR_MAX]);
@@ -196,6 +201,9 @@ bool tls_write_memory(const char *path, STACK_OF(X509) * chain, const struct tls
 /* stream.c: returns the method by which OpenSSL reads and writes a stream, or NULL if out of
  * memory. */
 BIO_METHOD *tls_bio_method(void);
+
+/* stream.c: returns the other side's certificate, borrowed, or NULL. */
+X509 *tls_peer_certificate(const struct tls_stream *stream);
 
 /* stream.c: whether SSL_free_buffers() of this version, 3.0 or later, keeps a buffer that holds
  * an incomplete record (CVE-2024-4741). */

@@ -110,6 +110,7 @@ void tls_stream_free(struct tls_stream *stream)
             SSL_set_shutdown(stream->ssl, SSL_SENT_SHUTDOWN | SSL_RECEIVED_SHUTDOWN);
         }
         SSL_free(stream->ssl);
+        sk_X509_pop_free(stream->vouched, X509_free);
         tls_context_release(stream->context);
         free(stream->out);
         free(stream->uri);
@@ -309,32 +310,38 @@ void tls_stream_trim(struct tls_stream *stream)
 
 /* -------------------------------------------------------------------- names */
 
+X509 *tls_peer_certificate(const struct tls_stream *stream)
+{
+    return stream->ssl != NULL ? SSL_get0_peer_certificate(stream->ssl)
+                               : sk_X509_value(stream->vouched, 0);
+}
+
 bool tls_stream_has_uri(const struct tls_stream *stream, const char *uri)
 {
-    return tls_certificate_has_uri(SSL_get0_peer_certificate(stream->ssl), uri,
+    return tls_certificate_has_uri(tls_peer_certificate(stream), uri,
                                    /* exact= */ true);
 }
 
 bool tls_stream_has_uri_below(const struct tls_stream *stream, const char *beginning)
 {
-    return tls_certificate_has_uri(SSL_get0_peer_certificate(stream->ssl), beginning,
+    return tls_certificate_has_uri(tls_peer_certificate(stream), beginning,
                                    /* exact= */ false);
 }
 
 bool tls_stream_name(const struct tls_stream *stream, size_t at, char ret_name[TLS_NAME_MAX])
 {
-    return tls_certificate_name(SSL_get0_peer_certificate(stream->ssl), at, ret_name);
+    return tls_certificate_name(tls_peer_certificate(stream), at, ret_name);
 }
 
 bool tls_stream_is_revoked(const struct tls_stream *stream, const struct tls_context *context)
 {
     const bool revoked = tls_lists_revoke(
-        context->lists, SSL_get0_peer_certificate(stream->ssl), tls_verified_chain(stream));
+        context->lists, tls_peer_certificate(stream), tls_verified_chain(stream));
     forget_errors();
     return revoked;
 }
 
 const char *tls_stream_names(const struct tls_stream *stream, char ret_names[TLS_NAMES_MAX])
 {
-    return tls_certificate_names(SSL_get0_peer_certificate(stream->ssl), ret_names);
+    return tls_certificate_names(tls_peer_certificate(stream), ret_names);
 }

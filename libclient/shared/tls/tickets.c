@@ -65,6 +65,9 @@ static STACK_OF(X509) * chain_of(struct tls_context *c, SSL_SESSION *session)
 
 STACK_OF(X509) * tls_verified_chain(const struct tls_stream *stream)
 {
+    if (stream->ssl == NULL) {
+        return stream->vouched;
+    }
     return SSL_session_reused(stream->ssl)
                ? chain_of(stream->context, SSL_get_session(stream->ssl))
                : SSL_get0_verified_chain(stream->ssl);

@@ -245,4 +245,14 @@ bool tls_stream_is_revoked(const struct tls_stream *stream, const struct tls_con
 /* Lists the names in the other side's certificate, for messages. */
 const char *tls_stream_names(const struct tls_stream *stream, char ret_names[TLS_NAMES_MAX]);
 
+/* For a stream that is READY or ENDED: returns the other side's certificate and its intermediate
+ * CAs in DER, or no bytes if it has none.  The caller frees them.  False: out of memory. */
+bool tls_stream_export(const struct tls_stream *stream, uint8_t **ret_bytes, size_t *ret_size);
+
+/* Judges a client's certificate that another server has exported, as an accepting stream of
+ * `context` would.  The result is READY or FAILED, and carries no bytes: it only tells the reason,
+ * the names, and whether a later list revokes the certificate.  NULL: out of memory. */
+struct tls_stream *tls_stream_vouched(struct tls_context *context, const uint8_t *bytes,
+                                      size_t size);
+
 #endif
