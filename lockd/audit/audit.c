@@ -23,7 +23,7 @@
 
 enum {
     BUCKETS_FIRST = 256,
-    FROM_MAX = 56,     /* Bytes of a numeric address with its port and NUL. */
+    FROM_MAX = 54,     /* Bytes of a numeric address with its port and NUL. */
     BATCH = 64 * 1024, /* Bytes of lines that are passed to the writer before the turn ends. */
 };
 
@@ -34,6 +34,7 @@ struct audited_client {
     struct list requests;
     uint64_t backup; /* The slot of the last snapshot that it has copied. */
     char from[FROM_MAX];
+    uint16_t via;
 };
 
 /* A request without a reply.  A watch.add has one of these for each watch.  The principal is the
@@ -194,6 +195,7 @@ static void write_line(struct audit *a, const struct audited_client *from,
     entry->time = a->time;
     entry->replica = a->config->replica;
     entry->from = from->from;
+    entry->via = from->via;
     entry->any_cell = a->in_group && strcmp(entry->result, wire_error_name(WIRE_BAD_NAME)) != 0;
     entry->dropped = a->dropped;
     a->lines_dropped += a->dropped;
@@ -340,6 +342,15 @@ void audit_connected(struct audit *a, uint64_t client, const struct address *fro
     snprintf(c->from, sizeof c->from, "%.*s", FROM_MAX - 1, address);
     if (!add_to(&a->clients, &c->link, hash_client)) {
         free(c);
+    }
+}
+
+void audit_forwarded(struct audit *a, uint64_t client, const char *from, uint16_t via)
+{
+    struct audited_client *c = a == NULL ? NULL : find_client(a, client);
+    if (c != NULL) {
+        snprintf(c->from, sizeof c->from, "%.*s", FROM_MAX - 1, from);
+        c->via = via;
     }
 }
 

@@ -56,6 +56,8 @@ bool audit_problem(struct audit *a, char ret_problem[AUDIT_PROBLEM_MAX]);
 
 /* `client` is a number that is never reused. */
 void audit_connected(struct audit *a, uint64_t client, const struct address *from);
+/* The connection is a link of the replica `via`, for the client at `from`. */
+void audit_forwarded(struct audit *a, uint64_t client, const char *from, uint16_t via);
 void audit_disconnected(struct audit *a, uint64_t client);
 
 /* `client` and `tag` identify the request until its reply.  `principal` is the one as which the

@@ -48,6 +48,9 @@ void audit_print(struct wire_buffer *b, const char *cell, const struct audit_ent
     WIRE_PUT(b, "\"");
     PUT_NUMBER(b, "replica", e->replica);
     PUT_STRING(b, "from", wire_word(e->from));
+    if (e->via != 0) {
+        PUT_NUMBER(b, "via", e->via);
+    }
     if (e->principal[0] != '\0') {
         PUT_STRING(b, "principal", wire_word(e->principal));
     }

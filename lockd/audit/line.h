@@ -24,6 +24,7 @@ enum {
 struct audit_entry {
     const char *time;
     uint64_t replica;
+    uint64_t via; /* The replica that forwards the client. */
     const char *from, *principal;
     enum operation method;
     struct wire_text name; /* As the client wrote it. */

@@ -5,6 +5,7 @@
 #include "lockd/clients/internal.h"
 
 #include "lockd/os/clock.h"
+#include "paxos/base/min_max.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -17,14 +18,17 @@ static uint64_t new_number(struct clients *all, const struct worker *w, uint32_t
     return ++all->number_last << (WORKER_BITS + PORT_BITS) | w->index << PORT_BITS | port;
 }
 
-uint32_t clients_port(uint64_t client)
+uint32_t clients_port(const struct clients *all, uint64_t client)
 {
-    return client & ((1 << PORT_BITS) - 1);
+    const uint32_t port = client & ((1 << PORT_BITS) - 1);
+    const struct identity *identity =
+        port == CONN_PORT_PEERS ? identities_find(&all->identities, client) : NULL;
+    return identity != NULL ? identity->port : port;
 }
 
 const char *clients_port_principal(const struct clients *all, uint64_t client)
 {
-    return all->principals[clients_port(client)];
+    return all->principals[clients_port(all, client)];
 }
 
 const char *clients_principal(const struct clients *all, uint64_t client)
@@ -81,11 +85,27 @@ static void on_identified(void *context, uint64_t client, const struct certified
     memcpy(identity->replica, who->replica, sizeof identity->replica);
 }
 
+static void on_forwarded(void *context, uint64_t client, const struct conn_forwarded *who)
+{
+    const struct worker *w = context;
+    struct clients *all = w->all;
+    struct identity *identity = identities_add(&all->identities, client);
+    identity->via = who->via;
+    identity->port = who->port;
+    identity->is_bound = who->is_bound;
+    on_identified(context, client, &who->who);
+    if (all->principals[who->port] == NULL) {
+        all->principals[who->port] = conns_port_principal(all->config, who->port);
+    }
+    all->handler.forwarded(all->handler.context, client, who);
+}
+
 struct conns_handler worker_inline_handler(struct worker *w)
 {
     return (struct conns_handler){.request = on_request,
                                   .forget = on_gone,
                                   .identified = on_identified,
+                                  .forwarded = on_forwarded,
                                   .refused = on_refused,
                                   .slow = on_slow,
                                   .context = w};
@@ -102,6 +122,9 @@ static void take_message(struct worker *w, struct batch *batch, uint64_t now_ms)
         return;
     case CLIENTS_IDENTIFIED:
         on_identified(w, m->client, batch_read(batch, sizeof(struct certified)));
+        return;
+    case CLIENTS_FORWARDED:
+        on_forwarded(w, m->client, batch_read(batch, sizeof(struct conn_forwarded)));
         return;
     case CLIENTS_GONE:
         on_gone(w, m->client);
@@ -123,6 +146,7 @@ static void take_message(struct worker *w, struct batch *batch, uint64_t now_ms)
     case CLIENTS_EXTEND:
     case CLIENTS_CLOSE:
     case CLIENTS_REVOKE:
+    case CLIENTS_MASTER:
         break;
     }
     assert(false && "the thread sends no other message");
@@ -191,6 +215,16 @@ bool clients_have_more(const struct clients *all)
         }
     }
     return false;
+}
+
+uint64_t clients_wake_ms(const struct clients *all)
+{
+    uint64_t wake_ms = UINT64_MAX;
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        const struct worker *w = &all->workers[i];
+        wake_ms = w->threaded ? wake_ms : min_of(wake_ms, conns_wake_ms(w->conns));
+    }
+    return wake_ms;
 }
 
 uint64_t clients_heard_ms(const struct clients *all)
@@ -273,6 +307,15 @@ uint32_t clients_max(const struct clients *all)
         max += all->workers[i].limit;
     }
     return max;
+}
+
+uint32_t clients_links(const struct clients *all)
+{
+    uint32_t links = 0;
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        links += conns_links(all->workers[i].conns);
+    }
+    return links;
 }
 
 bool clients_use_batches(const struct clients *all)

@@ -70,8 +70,8 @@ bool clients_are_busy(const struct clients *all);
 /* True while enough clients are active that the loop's turns are delayed. */
 bool clients_are_crowd(const struct clients *all);
 
-/* The port to which the client has connected: its number, and its principal. */
-uint32_t clients_port(uint64_t client);
+/* The port to which the client has connected or is forwarded: its number, and its principal. */
+uint32_t clients_port(const struct clients *all, uint64_t client);
 const char *clients_port_principal(const struct clients *all, uint64_t client);
 
 /* Returns the principal as which the client has identified itself, or else its port's.  "":
@@ -82,6 +82,8 @@ struct identities *clients_identities(struct clients *all);
 /* See the functions of the same names in conn.h. */
 void clients_close(struct clients *all, uint64_t client, const char *reason);
 void clients_revoke(struct clients *all, uint32_t port, struct tls_context *context);
+void clients_set_master(struct clients *all, const struct conns_master *master); /* Borrows. */
+uint32_t clients_links(const struct clients *all);
 
 /* How many connections there can be, as conns_max(). */
 uint32_t clients_max(const struct clients *all);
@@ -109,6 +111,9 @@ bool clients_resume(struct clients *all);
 
 /* True if requests are left that the next turn could take. */
 bool clients_have_more(const struct clients *all);
+
+/* When the next turn must begin at the latest. */
+uint64_t clients_wake_ms(const struct clients *all);
 
 /* Ends the turn: sends all output, and lets threads begin or end.  Call it right before the
  * loop polls. */

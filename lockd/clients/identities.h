@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * identities.h -- the clients that have identified themselves.
+ * identities.h -- the clients that have identified themselves, or that a follower forwards.
  *
  * All others act as the principal of their port, and need no entry here.
  */
@@ -19,6 +19,10 @@ struct identity {
      * client then acts as the principal of its port. */
     char principal[LEASE_PRINCIPAL_MAX + 1];
     char replica[CERTIFICATES_URI_MAX]; /* As in struct certified. */
+    /* As in struct conn_forwarded; `via` 0: the client isn't forwarded. */
+    paxos_id via;
+    uint32_t port;
+    bool is_bound;
     struct hash_link by_client;
 };
 

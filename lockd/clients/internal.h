@@ -34,10 +34,12 @@ enum clients_message {
     CLIENTS_EXTEND,
     CLIENTS_CLOSE,  /* A pointer to the reason follows. */
     CLIENTS_REVOKE, /* A pointer to a TLS context follows. */
+    CLIENTS_MASTER, /* A struct conns_master follows. */
     /* To the loop: */
     CLIENTS_REQUEST, /* A request follows. */
     CLIENTS_GONE,
     CLIENTS_IDENTIFIED, /* A struct certified follows. */
+    CLIENTS_FORWARDED,  /* A struct conn_forwarded follows. */
     CLIENTS_REFUSED,
     CLIENTS_SLOW,
     CLIENTS_TURNED, /* The thread has ended a turn. */

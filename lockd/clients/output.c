@@ -123,6 +123,22 @@ void clients_revoke(struct clients *all, uint32_t port, struct tls_context *cont
     tls_context_release(context);
 }
 
+void clients_set_master(struct clients *all, const struct conns_master *master)
+{
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        struct worker *w = &all->workers[i];
+        if (master->tls != NULL) {
+            (void)tls_context_share(master->tls);
+        }
+        if (w->threaded) {
+            put_message(w->replies, CLIENTS_MASTER, /* client= */ 0);
+            memcpy(channel_add(w->replies, sizeof *master), master, sizeof *master);
+        } else {
+            conns_set_master(w->conns, master);
+        }
+    }
+}
+
 static void take_reply(struct worker *w, struct batch *batch)
 {
     const struct worker_message *m = batch_read(batch, sizeof *m);
@@ -162,6 +178,10 @@ static void take_reply(struct worker *w, struct batch *batch)
         memcpy(&pointer, batch_read(batch, sizeof pointer), sizeof pointer);
         conns_revoke(w->conns, m->port, pointer);
         return;
+    case CLIENTS_MASTER:
+        conns_set_master(w->conns, batch_read(batch, sizeof(struct conns_master)));
+        return;
+    case CLIENTS_FORWARDED:
     case CLIENTS_REQUEST:
     case CLIENTS_GONE:
     case CLIENTS_IDENTIFIED:

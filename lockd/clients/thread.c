@@ -44,6 +44,15 @@ static void on_identified(void *context, uint64_t client, const struct certified
     w->has_news = true;
 }
 
+static void on_forwarded(void *context, uint64_t client, const struct conn_forwarded *who)
+{
+    struct worker *w = context;
+    put_message(w->requests, CLIENTS_FORWARDED, client);
+    struct conn_forwarded *copy = channel_add(w->requests, sizeof *copy);
+    *copy = *who;
+    w->has_news = true;
+}
+
 static void on_refused(void *context, uint64_t client, enum operation method,
                        enum wire_error error)
 {
@@ -105,7 +114,8 @@ static void on_prepare(struct ev_loop *loop, ev_prepare *prepare, int events)
         tell_turned(w);
     }
     conns_flush(w->conns); /* Reading has printed refusals. */
-    if (conns_has_deferred(w->conns)) {
+    /* A later step of forwarding waits for the tick. */
+    if (conns_has_deferred(w->conns) || conns_wake_ms(w->conns) <= now_ms) {
         wakeup_signal(&w->wake); /* The next turn begins at once. */
         clients_gather(loop, 0);
     } else {
@@ -127,6 +137,7 @@ static void *run(void *argument)
                 &(struct conns_handler){.request = on_request,
                                         .forget = on_gone,
                                         .identified = on_identified,
+                                        .forwarded = on_forwarded,
                                         .refused = on_refused,
                                         .slow = on_slow,
                                         .context = w});

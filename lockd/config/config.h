@@ -75,6 +75,7 @@ struct config_listener {
     char listen[ADDRESS_MAX];
     char advertise[ADDRESS_MAX]; /* Its address for clients; empty: `listen`. */
     char principal[LEASE_PRINCIPAL_MAX + 1];
+    bool forward; /* All its connections are forwarded to the master. */
     bool has_tls; /* It has a setting of its own; otherwise `tls` is the first port's. */
     struct config_tls tls;
 };
@@ -98,13 +99,14 @@ struct config {
     char data_dir[CONFIG_PATH_MAX];
     /* The first port comes from the top-level fields `listen`, `advertise`, `principal` and
      * `tls` of the file, the others from `listeners`.  Two ports with the same principal must
-     * differ in whether they use TLS, so that a client that is redirected to the master can use
-     * the port of its own kind there. */
+     * differ in whether they use TLS or forward, so that a client that is redirected to the master
+     * can use the port of its own kind there. */
     struct config_listener listeners[CONFIG_LISTENERS_MAX];
     uint32_t listeners_count;
     /* For this machine's administrator, as LEASE_ROOT.  Default: data_dir/lockd.sock.  Empty:
      * none. */
     char local_socket[CONFIG_SOCKET_MAX];
+    bool local_socket_forwards; /* As master, it serves the local sockets of other replicas. */
     char listen_peer[ADDRESS_MAX]; /* For peers.  Default: its address in `peers`. */
     struct config_peer peers[CONFIG_PEERS_MAX]; /* By ascending id, including this replica. */
     uint32_t peers_count;

@@ -201,6 +201,7 @@ static const struct field fields[] = {
      "the principal of clients: 1 to 64 printable characters without blanks and #, neither "
      "\"*\" nor \"root\", the principal of the local socket; or \"\" for none",
      false},
+    {"forward", read_bool, INTO(listeners[0].forward), 0, 0, "true or false", false},
     {"identities", is_object, 0, 0, 0,
      "an object, names in certificates to principals: {\"*.build.example.com\": "
      "\"build-hosts\", ...}",
@@ -216,7 +217,7 @@ static const struct field fields[] = {
     {"listeners", is_array, 0, 0, 0,
      "a list of up to 7 further ports for clients: "
      "{\"listen\": \"host:port\", \"principal\": ..., \"advertise\": \"host:port\", "
-     "\"tls\": ...}",
+     "\"tls\": ..., \"forward\": ...}",
      false},
     {"limits", is_object, 0, 0, 0,
      "an object of up to 256 members, principal to what it may use in a second: "
@@ -246,6 +247,7 @@ static const struct field fields[] = {
      "the path of a socket for this machine's administrator, of up to 107 bytes, or \"\" for "
      "none",
      false},
+    {"local_socket_forwards", read_bool, INTO(local_socket_forwards), 0, 0, "true or false", false},
     {"listen_peer", read_address, INTO(listen_peer), 1, ADDRESS_MAX - 1,
      "where other replicas connect: \"host:port\"", false},
     {"heartbeat_ms", read_number, INTO(heartbeat_ms), 10, 60000,

@@ -20,11 +20,13 @@ static bool read_listener(const struct source *source, const json_t *object,
     json_object_foreach((json_t *)object, name, value)
     {
         const bool known = strcmp(name, "listen") == 0 || strcmp(name, "advertise") == 0 ||
-                           strcmp(name, "principal") == 0 || strcmp(name, "tls") == 0;
+                           strcmp(name, "principal") == 0 || strcmp(name, "tls") == 0 ||
+                           strcmp(name, "forward") == 0;
         if (!known) {
             return config_refuse(source, NULL, "listeners",
                                  "\"%s\" in \"listeners\" is not a field of a port; it has "
-                                 "\"listen\", \"principal\", \"advertise\" and \"tls\"",
+                                 "\"listen\", \"principal\", \"advertise\", \"tls\" and "
+                                 "\"forward\"",
                                  name);
         }
         if (!config_field(name)->read(config_field(name), value, &whole)) {
@@ -89,7 +91,8 @@ bool config_set_default_socket(struct config *config)
 static bool check_pair(const struct source *source, const struct config_listener *one,
                        const struct config_listener *two)
 {
-    if (strcmp(one->principal, two->principal) == 0 && one->tls.on == two->tls.on) {
+    if (strcmp(one->principal, two->principal) == 0 && one->tls.on == two->tls.on &&
+        one->forward == two->forward) {
         return config_refuse(
             source, NULL, "listeners",
             "two ports have the \"principal\" \"%s\", and %s uses TLS: clients that are sent "
@@ -107,9 +110,21 @@ static bool check_pair(const struct source *source, const struct config_listener
 
 bool config_check_listeners(const struct source *source, const struct config *config)
 {
+    if (config->local_socket_forwards && !config->peer_tls.on) {
+        return config_refuse(source, NULL, "local_socket_forwards",
+                             "\"local_socket_forwards\" needs \"peer_tls\", because otherwise "
+                             "the peer port would give the rights of root to others");
+    }
     for (uint32_t i = 0; i < config->listeners_count; i++) {
         const struct config_listener *listener = &config->listeners[i];
-        if (config->peers_count > 1 && listener->advertise[0] == '\0' &&
+        if (config->peers_count > 1 && listener->forward && listener->tls.on &&
+            !config->peer_tls.on) {
+            return config_refuse(source, NULL, i == 0 ? "forward" : "listeners",
+                                 "the port %s has \"forward\" and \"tls\", so it needs "
+                                 "\"peer_tls\": a client with TLS is never forwarded without it",
+                                 listener->listen);
+        }
+        if (config->peers_count > 1 && listener->advertise[0] == '\0' && !listener->forward &&
             address_is_wildcard(listener->listen)) {
             return config_refuse(
                 source, NULL, i == 0 ? "listen" : "listeners",

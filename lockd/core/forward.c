@@ -36,9 +36,11 @@ bool forward_view_update(struct forward_view *view, const struct paxos_status *s
         .self = self,
         .master = status->master == self ? 0 : status->master,
         .serving = status->serving,
-        .supported = status->members->level >= PAXOS_LEVEL_FORWARDING,
+        /* A cell has no level until it is formed. */
+        .supported =
+            status->members->level >= PAXOS_LEVEL_FORWARDING || status->members->number == 0,
         .stopping = stopping,
-        .lease_ms = (uint32_t)max_of(lease_ms, FORWARD_LEASE_MS_MIN),
+        .lease_ms = (uint32_t)min_of(max_of(lease_ms, FORWARD_LEASE_MS_MIN), FORWARD_LEASE_MS_MAX),
         .lost_ms = before.self == 0 || has_master(&before) ? now_ms : before.lost_ms,
     };
     return view->self != before.self || view->master != before.master ||

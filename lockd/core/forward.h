@@ -30,7 +30,8 @@
 enum {
     FORWARD_HOLD_LEASES = 4,   /* Master leases for which a connection waits for a master. */
     FORWARD_LINGER_LEASES = 3, /* A deposed master has answered everything after two. */
-    FORWARD_LEASE_MS_MIN = 500, /* A shorter master lease counts as this long. */
+    FORWARD_LEASE_MS_MIN = 500, /* A shorter master lease counts as this long ... */
+    FORWARD_LEASE_MS_MAX = 2000, /* ... and a longer one as this. */
     FORWARD_RETRY_MS = 10,      /* The first pause between two dials of one master; it doubles. */
 };
 

@@ -94,6 +94,7 @@ static void put_metrics(const struct loop *l, bool openmetrics, struct wire_buff
         .started_wall_ms = l->started_wall_ms,
         .last_backup_wall_ms = last_backup_ms(l->last_backup, clock_wall_ms()),
         .connections_max = clients_max(l->clients),
+        .links = clients_links(l->clients),
         .in_contact = is_in_contact(&status),
         .port_certificates = l->files->ports,
         .peer_certificates = l->files->peers,

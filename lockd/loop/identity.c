@@ -24,7 +24,7 @@ static_assert((int)CREDENTIAL_HASH == (int)SERVICE_CREDENTIAL_HASH, "the same ha
 /* Is what the client sends safe from others? */
 static bool is_private(const struct loop *l, uint64_t client)
 {
-    const uint32_t port = clients_port(client);
+    const uint32_t port = clients_port(l->clients, client);
     return port >= l->config->listeners_count || l->ports[port].certificates != NULL;
 }
 
@@ -48,6 +48,16 @@ static void refuse(struct service_reply *ret_reply, const char *detail)
                                         .detail = detail};
 }
 
+void loop_use_credential(struct loop *l, uint64_t client, const struct credential_digest *digest,
+                         struct service_reply *ret_reply)
+{
+    struct identity *identity = identities_add(clients_identities(l->clients), client);
+    identity->by_credential = true;
+    identity->credential.id = digest->id;
+    memcpy(identity->credential.hash, digest->hash, sizeof digest->hash);
+    look_up(l, identity, ret_reply);
+}
+
 static void take_credential(struct loop *l, uint64_t client, struct wire_text text,
                             struct service_reply *ret_reply)
 {
@@ -63,11 +73,7 @@ static void take_credential(struct loop *l, uint64_t client, struct wire_text te
     } else if (!credential_parse(text.data, text.size, &digest)) {
         refuse(ret_reply, "this is not a credential; \"lockctl credential create\" prints one");
     } else {
-        identity = identities_add(clients_identities(l->clients), client);
-        identity->by_credential = true;
-        identity->credential.id = digest.id;
-        memcpy(identity->credential.hash, digest.hash, sizeof digest.hash);
-        look_up(l, identity, ret_reply);
+        loop_use_credential(l, client, &digest, ret_reply);
     }
 }
 

@@ -11,6 +11,7 @@
  *     limits.c    refuses requests beyond the limits of principals
  *     tls.c       certificates, and warnings about connections
  *     identity.c  who a client is
+ *     forward.c   forwarded clients
  *     cells.c     messages to and from the other cells of a group
  *     http.c      what the HTTP port answers
  *     page.c      the operator's page
@@ -80,6 +81,7 @@ struct loop {
     ev_timer certificates_timer; /* Looks for changed certificates. */
     ev_io signals;               /* Reads the descriptor of signals_open(). */
 
+    struct conns_master master; /* As the connections know it. */
     struct meter meter;
     struct last_backup *last_backup;
     paxos_slot first_chosen; /* When this replica started. */
@@ -167,6 +169,27 @@ const char *loop_warning(const struct loop *l, uint32_t at);
  * False: the request is for the service. */
 bool loop_identify(struct loop *l, uint64_t client, uint64_t tag,
                    const struct wire_request *request);
+
+/* From now on the client acts as the principal of this credential, or as none. */
+void loop_use_credential(struct loop *l, uint64_t client, const struct credential_digest *digest,
+                         struct service_reply *ret_reply);
+
+/* Call in each turn, after the service has run. */
+void loop_update_master(struct loop *l, uint64_t now_ms);
+
+/* The callbacks `link` of struct peers_handler and `forwarded` of struct conns_handler. */
+void loop_on_link(void *context, int fd, const struct address *from, struct tls_context *tls);
+void loop_on_forwarded(void *context, uint64_t client, const struct conn_forwarded *who);
+
+/* Answers client.forward, which arrives here only once the connection leads to the master. */
+void loop_confirm_forward(struct loop *l, uint64_t client, uint64_t tag);
+
+/* A client of a listener that forwards is told no addresses.  It may be unable to reach them, and
+ * would spend its lease trying. */
+bool loop_hides_addresses(const struct loop *l, uint64_t client);
+
+/* Adapts a reply with a status or an address to the way by which the client has come. */
+void loop_adapt_reply(const struct loop *l, uint64_t client, struct wire_reply *reply);
 
 /* Closes the connections of clients whose credentials were revoked. */
 void loop_revoke(struct loop *l, const struct service_output *out);

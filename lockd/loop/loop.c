@@ -12,6 +12,7 @@
 #include "lockd/os/signals.h"
 #include "lockd/os/tls_only.h"
 #include "lockd/os/trace.h"
+#include "paxos/base/min_max.h"
 #include "paxos/describe.h"
 
 #include <assert.h>
@@ -32,6 +33,10 @@ static void on_client_request(void *context, uint64_t now_ms, uint64_t client,
     const uint64_t tag = meter_stamp(plain_tag, l->now_us);
     if (request->method == OP_GROUP_RELAY) {
         loop_take_relay(l, now_ms, client, tag, request);
+        return;
+    }
+    if (request->method == OP_CLIENT_FORWARD) {
+        loop_confirm_forward(l, client, tag);
         return;
     }
     if (loop_identify(l, client, tag, request)) {
@@ -287,6 +292,7 @@ static void on_prepare(struct ev_loop *ev, ev_prepare *prepare, int events)
             break;
         }
     }
+    loop_update_master(l, l->now_us / 1000);
     clients_flush(l->clients);
     audit_flush(l->audit);
     loop_check_memory(l, clock_boottime_ms());
@@ -298,6 +304,7 @@ static void on_prepare(struct ev_loop *ev, ev_prepare *prepare, int events)
     if (now_ms - l->polled_ms >= LOOP_SLOW_MS) {
         trace_event(TRACE_WARN, "loop.slow", trace_number("ms", now_ms - l->polled_ms));
     }
+    wake_at_ms = min_of(wake_at_ms, clients_wake_ms(l->clients));
     set_wake(l, more || l->client_resumed || clients_have_more(l->clients) ? 0 : wake_at_ms);
     if (l->stopping) {
         stop_if_done(l, now_ms);
@@ -374,6 +381,20 @@ static void start_watchers(struct loop *l)
     l->polled_ms = clock_boottime_ms();
 }
 
+/* Are other replicas to send clients to this port?  Not if it forwards, and either has no address
+ * or another port has its kind. */
+static bool is_announced(const struct config *config, const struct config_listener *port)
+{
+    for (uint32_t i = 0; i < config->listeners_count && port->forward; i++) {
+        const struct config_listener *other = &config->listeners[i];
+        if (!other->forward && other->tls.on == port->tls.on &&
+            strcmp(other->principal, port->principal) == 0) {
+            return false;
+        }
+    }
+    return !port->forward || port->advertise[0] != '\0' || !address_is_wildcard(port->listen);
+}
+
 static bool open_port(struct loop *l, const struct config_listener *config,
                       char ret_error[CONFIG_ERROR_MAX])
 {
@@ -389,7 +410,9 @@ static bool open_port(struct loop *l, const struct config_listener *config,
     listener_set_busy(port->listener, clients_busy);
     listener_limit_segments(port->listener, CONN_SEGMENT_BYTES);
     l->ports_count++;
-    memcpy(own_address->principal, config->principal, sizeof own_address->principal);
+    /* No port has the principal of the local socket, so no replica looks for that one. */
+    snprintf(own_address->principal, sizeof own_address->principal, "%s",
+             is_announced(l->config, config) ? config->principal : LEASE_ROOT);
     own_address->tls = config->tls.on;
     if (config->advertise[0] != '\0') {
         memcpy(own_address->address, config->advertise, ADDRESS_MAX);
@@ -418,6 +441,7 @@ static bool open_clients(struct loop *l, char ret_error[CONFIG_ERROR_MAX])
     const struct conns_handler handler = {.accepted = on_client_new,
                                           .request = on_client_request,
                                           .forget = on_client_gone,
+                                          .forwarded = loop_on_forwarded,
                                           .refused = on_client_refused,
                                           .slow = on_client_slow,
                                           .context = l};
@@ -460,6 +484,7 @@ static bool open_peers(struct loop *l, const struct booted *booted,
     const struct peers_handler handler = {.message = on_peer_message,
                                           .gone = on_peer_gone,
                                           .certificates = peer_certificates,
+                                          .link = loop_on_link,
                                           .context = l};
     const struct peers_config peers = {.config = l->config,
                                        .members = &booted->members,

@@ -10,6 +10,9 @@
 
 void loop_reply(struct loop *l, uint64_t client, uint64_t tag, struct wire_reply *reply)
 {
+    if (reply->status != NULL || reply->master.size > 0) {
+        loop_adapt_reply(l, client, reply);
+    }
     meter_reply(&l->meter, reply->method, reply->error, meter_since_us(tag, l->now_us));
     audit_reply(l->audit, client, tag, reply);
     clients_reply(l->clients, client, meter_tag(tag), reply);
@@ -52,6 +55,9 @@ static void send_events(struct loop *l, const struct service_event *events, uint
         const char *principal = clients_port_principal(l->clients, event->client);
         if (event->kind != SERVICE_EVENT_CHANGE) {
             gateway_event(l->gateway, event, principal, &wire);
+            if (wire.master.size > 0 && loop_hides_addresses(l, event->client)) {
+                wire.master.size = 0;
+            }
             clients_notify(l->clients, event->client, &wire);
             set = NULL;
             continue;

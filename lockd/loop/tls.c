@@ -224,11 +224,15 @@ static void update_all(struct loop *l, bool now)
             clients_revoke(l->clients, i, tls_context_share(tls_source_context(certificates)));
         }
     }
-    update(l->files->peers, &l->files->peers_load, "replicas", now);
+    const bool has_new_peers = update(l->files->peers, &l->files->peers_load, "replicas", now);
     /* Replicas that are all revoked, perhaps with their CA, stay together until they are
      * renewed. */
     if (l->files->peers != NULL && !tls_source_is_revoked(l->files->peers)) {
-        peers_revoke(l->peers, tls_source_context(l->files->peers));
+        struct tls_context *context = tls_source_context(l->files->peers);
+        peers_revoke(l->peers, context);
+        if (has_new_peers) {
+            clients_revoke(l->clients, CONN_PORT_PEERS, tls_context_share(context));
+        }
     }
     update(l->files->other_cells, &l->files->other_cells_load, "other cells", now);
     if (!l->stopping) {
@@ -330,7 +334,11 @@ void loop_watch_certificates(struct loop *l)
     l->certificates_timer.data = l;
     ev_timer_start(l->ev, &l->certificates_timer);
     for (uint32_t i = 0; i < CONFIG_LISTENERS_MAX; i++) {
-        remember(l->files->ports[i]);
+        const struct tls_source *certificates = l->files->ports[i];
+        remember(certificates);
+        if (certificates != NULL) {
+            clients_revoke(l->clients, i, tls_context_share(tls_source_context(certificates)));
+        }
     }
     remember(l->files->peers);
     remember(l->files->other_cells);

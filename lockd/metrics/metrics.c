@@ -164,7 +164,10 @@ static void put_clients(struct scrape *s)
     const struct meter *m = s->from->meter;
     const struct lease_counts *counts = &s->status->counts;
     put_requests(s);
-    gauge(s, "lockd_connections", (double)m->connections, "Connections of clients.");
+    gauge(s, "lockd_connections", (double)(m->connections + s->from->links),
+          "Connections of clients, and those to the master for forwarded clients.");
+    gauge(s, "lockd_connections_forwarded", s->from->links,
+          "Clients that this replica forwards to the master.");
     gauge(s, "lockd_connections_max", s->from->connections_max,
           "The most client connections that this replica accepts.");
     counter(s, "lockd_connections_accepted_total", (double)m->accepted,

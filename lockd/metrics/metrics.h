@@ -26,6 +26,7 @@ struct metrics_sources {
     uint64_t started_wall_ms;
     uint64_t last_backup_wall_ms; /* 0: no backup was reported. */
     uint32_t connections_max;
+    uint32_t links; /* To the master, for forwarded clients. */
     uint32_t warnings_count;
     bool in_contact; /* This replica is the master, or has heard from the master lately. */
 

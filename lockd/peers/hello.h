@@ -42,6 +42,10 @@ enum {
     HELLO_CLIENTS_MAX = 8
 };
 
+/* The first byte of a connection to the peer port that is a follower's link for a client, with
+ * or without TLS.  Such a connection has no hello; see lockd/clients/conn/forward.h. */
+enum { HELLO_LINK_PLAIN = 'F', HELLO_LINK_TLS = 'T' };
+
 /* The address at which clients with this principal reach the sender, with or without TLS. */
 struct hello_client {
     char principal[LEASE_PRINCIPAL_MAX + 1];

@@ -29,6 +29,7 @@ struct inbound {
     struct tls_stream *tls; /* NULL: it doesn't. */
     struct handshake_step *step; /* Not NULL: only another thread may use `tls`. */
     paxos_id peer;     /* 0: no hello yet, or replaced by a newer connection. */
+    struct address address;
     char from[ADDRESS_MAX];
     uint8_t *data;
     size_t size, capacity;
@@ -351,7 +352,20 @@ static void take_plain(struct inbound *in)
     }
 }
 
-/* Decides by the first byte whether the connection uses TLS. */
+static void pass_on_link(struct inbound *in, struct tls_context *context)
+{
+    const struct inbound_handler *handler = &in->all->handler;
+    const int fd = in->fd;
+    uint8_t first = 0;
+    if (receive(in, &first, 1) == 1) {
+        ev_io_stop(in->all->loop, &in->io);
+        ev_timer_stop(in->all->loop, &in->deadline);
+        in->fd = -1;
+        handler->link(handler->context, fd, &in->address, context);
+    }
+}
+
+/* Decides by the first byte what the connection is for, and whether it uses TLS. */
 static void begin(struct inbound *in)
 {
     struct inbounds *all = in->all;
@@ -361,15 +375,21 @@ static void begin(struct inbound *in)
         return; /* The next read reports why. */
     }
     in->begun = true;
-    if (first != TLS_FIRST_BYTE) {
+    if (first != TLS_FIRST_BYTE && first != HELLO_LINK_TLS) {
         if (all->tls_only) {
             refuse_stranger(in, "this cell requires TLS between its replicas; see \"peer_tls\" in "
                                 "lockd.conf(5)");
+        } else if (first == HELLO_LINK_PLAIN) {
+            pass_on_link(in, /* context= */ NULL);
         }
         return;
     }
     if (context == NULL) {
         refuse_stranger(in, "this replica has no \"peer_tls\", so it doesn't speak TLS");
+        return;
+    }
+    if (first == HELLO_LINK_TLS) {
+        pass_on_link(in, context);
         return;
     }
     if (all->handshake_thread == NULL) {
@@ -464,15 +484,23 @@ void inbounds_free(struct inbounds *all)
     free(all);
 }
 
-/* Idle connections without a hello must not keep the members out. */
+/* Idle connections without a hello must not keep the members out.  A silent one goes first, so
+ * that a crowd of links doesn't end a member's handshake. */
 static void end_oldest_unidentified(struct inbounds *all)
 {
+    struct inbound *oldest = NULL;
+    uint32_t silent = 0;
     LIST_FOR_EACH(in, &all->list, struct inbound, at) {
-        if (in->peer == 0) {
-            end_inbound(in, TRACE_WARN, "it sent no hello, and other connections are waiting");
-            free_inbound(in);
-            return;
+        silent += !in->begun;
+    }
+    LIST_FOR_EACH(in, &all->list, struct inbound, at) {
+        if (oldest == NULL && in->peer == 0 && (!in->begun || silent < INBOUND_MAX / 2)) {
+            oldest = in;
         }
+    }
+    if (oldest != NULL) {
+        end_inbound(oldest, TRACE_WARN, "it sent no hello, and other connections are waiting");
+        free_inbound(oldest);
     }
 }
 
@@ -494,6 +522,7 @@ void inbounds_accept(struct inbounds *all, int fd, const struct address *from)
     in->fd = fd;
     in->data = data;
     in->capacity = INBOUND_READ_SIZE;
+    in->address = *from;
     address_format(from, in->from);
     ev_io_init(&in->io, on_readable, fd, EV_READ);
     ev_set_priority(&in->io, 1); /* Handled before clients. */

@@ -7,7 +7,8 @@
  * another replica than the hello.
  *
  * The first byte shows whether the other replica uses TLS.  If so, its certificate must name
- * the member that the hello claims.
+ * the member that the hello claims.  The first byte also shows a link for a forwarded client, which
+ * is passed on at once, so that it takes no place of a replica.
  */
 #ifndef LOCKD_PEERS_INBOUND_H
 #define LOCKD_PEERS_INBOUND_H
@@ -32,7 +33,9 @@ struct inbound_handler {
     const char *(*hello)(void *context, const struct hello *hello, bool with_tls);
     void (*message)(void *context, uint64_t now_ms, const struct paxos_message *message);
     void (*ended)(void *context, paxos_id peer);
-    struct tls_context *(*certificates)(void *context); /* As in struct peers_handler. */
+    /* As in struct peers_handler. */
+    struct tls_context *(*certificates)(void *context);
+    void (*link)(void *context, int fd, const struct address *from, struct tls_context *tls);
     void *context;
 };
 

@@ -67,6 +67,12 @@ static struct tls_context *inbound_certificates(void *context)
     return all->handler.certificates(all->handler.context);
 }
 
+static void on_link(void *context, int fd, const struct address *from, struct tls_context *tls)
+{
+    struct peers *all = context;
+    all->handler.link(all->handler.context, fd, from, tls);
+}
+
 static void on_inbound_ended(void *context, paxos_id peer)
 {
     struct peer *p = peer_find(context, peer);
@@ -162,6 +168,7 @@ struct peers *peers_new(struct ev_loop *loop, const struct peers_config *config,
     all->inbounds = inbounds_new(loop, &(struct inbound_handler){.hello = on_hello,
                                                                  .message = on_message,
                                                                  .ended = on_inbound_ended,
+                                                                 .link = on_link,
                                                                  .certificates =
                                                                      inbound_certificates,
                                                                  .context = all},

@@ -53,6 +53,10 @@ struct peers_handler {
 
     /* This replica's certificates; borrowed.  Returns NULL if it doesn't use TLS. */
     struct tls_context *(*certificates)(void *context);
+
+    /* A follower has opened a link for a client.  Takes ownership of `fd`, whose first byte is
+     * read.  `tls` is borrowed; NULL: the link is plain. */
+    void (*link)(void *context, int fd, const struct address *from, struct tls_context *tls);
     void *context;
 };
 
@@ -91,6 +95,10 @@ void peers_revoke(struct peers *all, const struct tls_context *context);
 
 /* Lists the members that are not connected with TLS yet.  False: all must use it. */
 bool peers_without_tls(const struct peers *all, char *ret_list, size_t size);
+
+/* Where this replica last found the peer port of another one, and with which certificates it
+ * connects there; NULL: without TLS.  Both are borrowed.  If unknown, the address has no bytes. */
+const struct address *peers_route(struct peers *all, paxos_id id, struct tls_context **ret_tls);
 
 /* The address of the port of a replica with the principal and TLS of `like`, as the replica
  * last announced itself.  Returns "" if that is unknown, or if it has no such port.  `like`

@@ -37,6 +37,7 @@ struct peer {
 
     /* The fields below belong to peer_link.c. */
     enum peer_state state;
+    struct address resolved; /* What was dialed last. */
     int fd;       /* CONNECTING and later states; else -1. */
     struct tls_stream *tls; /* NULL: the connection is plain. */
     bool plain; /* Seems to have no TLS: connect without it next time, if that is allowed. */

@@ -306,6 +306,7 @@ void peer_link_revoke(struct peer *p, const struct tls_context *context)
 static void connect_to(struct peer *p, const struct address *address)
 {
     struct ev_loop *loop = p->all->loop;
+    p->resolved = *address;
     p->fd = socket(address->storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC,
                    IPPROTO_TCP);
     if (p->fd < 0) {
@@ -354,6 +355,15 @@ void peer_link_resolved(void *context, uint64_t ticket, const char *error,
     } else {
         connect_to(p, address);
     }
+}
+
+const struct address *peers_route(struct peers *all, paxos_id id, struct tls_context **ret_tls)
+{
+    static const struct address unknown = {.size = 0};
+    const struct peer *p = id != 0 ? peer_find(all, id) : NULL;
+    const bool is_plain = p == NULL || (p->state == PEER_CONNECTED && p->tls == NULL);
+    *ret_tls = is_plain ? NULL : all->handler.certificates(all->handler.context);
+    return p != NULL ? &p->resolved : &unknown;
 }
 
 /* ------------------------------------------------------------------- sending */

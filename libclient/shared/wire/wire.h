@@ -439,6 +439,7 @@ struct wire_reply {
     struct wire_text principal, identity;
     bool is_operator; /* CLIENT_IDENTIFY: by the cell's list of operators. */
     uint64_t via;     /* CLIENT_FORWARD, with `master_id`: the forwarding replica; 0: none. */
+    bool identified;  /* CLIENT_FORWARD: the client has a principal.  Isn't printed. */
 
     /* In a group.  Ids of cells are 16 hexadecimal digits.  What is 0 or empty isn't printed.
      * The report of GROUP_ORDER and GROUP_QUERY is in `content`. */

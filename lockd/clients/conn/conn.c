@@ -2,7 +2,7 @@
  *
  * conn.c -- opens and closes connections, and enforces their deadlines.
  */
-#include "lockd/clients/conn/internal.h"
+#include "lockd/clients/conn/forward.h"
 
 #include "lockd/os/clock.h"
 #include "lockd/os/memory.h"
@@ -80,6 +80,10 @@ void conn_linger(struct conn *c, uint64_t now_ms)
 {
     if (c->state != CONN_DEAD) {
         c->state = CONN_LINGERING;
+        c->use = CONN_PARSES;
+        if (c->forward != NULL) {
+            conn_forward_wake(c->all, c->forward);
+        }
         c->end_ms = now_ms + CONN_LINGER_MS;
         conn_drop_input(c);
         conn_unmark(c);
@@ -105,6 +109,10 @@ void conn_kill(struct conn *c, const char *reason)
                 trace_text("reason", reason));
     ev_io_stop(all->loop, &c->reader);
     ev_io_stop(all->loop, &c->writer);
+    if (c->forward != NULL) {
+        conn_forward_end(c, reason);
+    }
+    free(c->credential);
     conn_tls_free(c);
     conn_drop_output(c);
     unhold(c);
@@ -119,7 +127,11 @@ void conn_kill(struct conn *c, const char *reason)
     hash_table_remove(&all->table, &c->by_number, hash64(&c->number, sizeof c->number));
     list_unlink(&c->open_at);
     list_push_back(&all->dead, &c->dirty_at);
-    all->handler.forget(all->handler.context, c->number);
+    if (conn_is_link(c)) {
+        atomic_fetch_sub(&all->links, 1);
+    } else {
+        all->handler.forget(all->handler.context, c->number);
+    }
 }
 
 static void free_closed(struct conns *all)
@@ -147,11 +159,20 @@ static const char *reason_to_close(const struct conn *c, uint64_t now_ms)
     if (c->state == CONN_LINGERING) {
         return now_ms >= c->end_ms ? "refused" : NULL;
     }
+    if (conn_is_link(c)) {
+        return NULL; /* It ends with its client, or at the master. */
+    }
     if (c->held && conn_unsent(c) == 0) {
         return NULL; /* The client waits for this replica. */
     }
     if (!c->held && c->line_ms != 0 && now_ms - c->line_ms >= config->line_deadline_ms) {
         return c->state == CONN_SHAKING ? "no TLS handshake in time" : "half a line";
+    }
+    if (conn_has_partner(c)) { /* Only the master knows whether requests are outstanding. */
+        return conn_unsent(c) > 0 && now_ms - c->active_ms >= CONN_SESSION_IDLE_MS ? "idle" : NULL;
+    }
+    if (c->use == CONN_UNKNOWN && now_ms - c->active_ms >= config->line_deadline_ms) {
+        return "no origin in time";
     }
     if (c->tags.count == 0 && now_ms - c->active_ms >= idle_ms(c)) {
         return "idle";
@@ -218,6 +239,8 @@ struct conns *conns_new(struct ev_loop *loop, const struct config *config, uint3
     list_init(&all->without_request);
     list_init(&all->shaking);
     list_init(&all->awaited);
+    list_init(&all->forward_due);
+    list_init(&all->forward_steady);
     all->tags = tags_new();
     all->read_buffer = malloc(CONN_READ_SIZE);
     all->slices = malloc((size_t)SOCKETS_MAX * CONN_SLICE);
@@ -257,6 +280,7 @@ void conns_free(struct conns *all)
     LIST_FOR_EACH(c, &all->open, struct conn, open_at) {
         conn_kill(c, "shutdown");
     }
+    conns_forward_free(all);
     free_closed(all);
     handshake_thread_free(all->handshake_thread);
     for (uint32_t i = 0; i < CONN_PORTS_MAX; i++) {
@@ -368,38 +392,64 @@ static bool make_room(struct conns *all)
     return false;
 }
 
-void conns_accept(struct conns *all, uint64_t client, const struct conn_accepted *accepted)
+bool conns_have_room(struct conns *all, bool is_local)
 {
-    const int fd = accepted->fd;
-    char name[ADDRESS_MAX];
-    address_format(&accepted->from, name);
-    struct conn *c = NULL;
     /* An administrator can still connect to the local socket of a full replica. */
-    const uint32_t spare = accepted->from.storage.ss_family == AF_UNIX ? CONN_LOCAL_SPARE : 0;
-    if ((all->table.count >= all->clients_max + spare && !make_room(all)) ||
-        !hash_table_reserve(&all->table, BUCKETS_FIRST, hash_of_conn, HASH_MALLOC) ||
+    return all->table.count < all->clients_max + (is_local ? CONN_LOCAL_SPARE : 0) ||
+           make_room(all);
+}
+
+struct conn *conn_new(struct conns *all, uint64_t number, int fd)
+{
+    struct conn *c = NULL;
+    if (!hash_table_reserve(&all->table, BUCKETS_FIRST, hash_of_conn, HASH_MALLOC) ||
         (c = calloc(1, sizeof *c)) == NULL) {
-        refuse_client(accepted, name, all->clients_max);
-        tls_context_release(accepted->tls);
-        all->handler.forget(all->handler.context, client);
-        return;
+        return NULL;
     }
-    c->number = client;
-    c->principal = accepted->principal;
-    c->port = accepted->port;
+    c->number = number;
     c->all = all;
     c->fd = fd;
     c->state = CONN_OPEN;
     c->active_ms = clock_boottime_ms();
     detect_dead_client(fd);
     limit_send_buffer(fd);
-    conn_limit_receive_buffer(fd);
     ev_io_init(&c->reader, conn_on_readable, fd, EV_READ);
     ev_io_init(&c->writer, conn_on_writable, fd, EV_WRITE);
     c->reader.data = c;
     c->writer.data = c;
-    hash_table_add(&all->table, &c->by_number, hash64(&client, sizeof client));
+    hash_table_add(&all->table, &c->by_number, hash64(&number, sizeof number));
     list_push_back(&all->open, &c->open_at);
+    return c;
+}
+
+static enum conn_use first_use(const struct config *config, uint32_t port)
+{
+    if (port == CONN_PORT_PEERS) {
+        return CONN_UNKNOWN;
+    }
+    return port < config->listeners_count && config->listeners[port].forward ? CONN_UNASKED
+                                                                             : CONN_PARSES;
+}
+
+void conns_accept(struct conns *all, uint64_t client, const struct conn_accepted *accepted)
+{
+    char name[ADDRESS_MAX];
+    address_format(&accepted->from, name);
+    /* A link may be for a local socket, and else is told why it is refused; see admit.c. */
+    const bool has_room = conns_have_room(all, accepted->from.storage.ss_family == AF_UNIX) ||
+                          (accepted->port == CONN_PORT_PEERS &&
+                           conns_have_room(all, /* is_local= */ true));
+    struct conn *c = has_room ? conn_new(all, client, accepted->fd) : NULL;
+    if (c == NULL) {
+        refuse_client(accepted, name, all->clients_max);
+        tls_context_release(accepted->tls);
+        all->handler.forget(all->handler.context, client);
+        return;
+    }
+    conn_limit_receive_buffer(c->fd);
+    c->principal = accepted->principal;
+    c->port = accepted->port;
+    c->use = first_use(all->config, c->port);
     c->no_request = true;
     c->stranger = c->principal[0] == '\0';
     c->reply_bytes = CONN_REPLY_ASSUMED;
@@ -434,6 +484,7 @@ bool conns_resume(struct conns *all)
 {
     all->requests = false;
     conns_shake_hands(all);
+    conns_forward(all);
     /* At least one continues in each turn, even if connections with little input have used it
      * up. */
     bool any = all->resumed > 0;
@@ -491,5 +542,5 @@ bool conns_drained(const struct conns *all)
             return false;
         }
     }
-    return true;
+    return conns_forward_drained(all);
 }

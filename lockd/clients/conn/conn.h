@@ -40,17 +40,22 @@
  *
  * A client that shuts down its sending side still gets the replies to its requests.  Then the
  * connection is closed.
+ *
+ * A connection may be forwarded to the master, over a *link* of its own; see forward.h.  A link
+ * counts towards clients_max at both ends.
  */
 #ifndef LOCKD_CLIENTS_CONN_CONN_H
 #define LOCKD_CLIENTS_CONN_CONN_H
 
 #include <ev.h>
 
+#include "libclient/shared/tls/credential.h"
 #include "libclient/shared/tls/tls.h"
 #include "libclient/shared/wire/wire.h"
 #include "lockd/config/address.h"
 #include "lockd/os/certificates.h"
 #include "lockd/config/config.h"
+#include "lockd/core/forward.h"
 
 enum {
     CONN_READ_SIZE = 256 * 1024, /* Bytes that one read() may return. */
@@ -85,6 +90,9 @@ enum {
     CONN_SWEEP_MS = 500,      /* Interval between checks of the deadlines. */
     CONN_ACTIVE_MS = 10,      /* Interval in which conns_active_clients() counts clients. */
     CONN_PORTS_MAX = 16,
+    CONN_PORT_PEERS = CONN_PORTS_MAX - 1, /* The port of links. */
+    CONN_LINK_PLAIN = 'F', /* The first byte of a link. */
+    CONN_LINK_TLS = 'T',
     CONN_HANDSHAKES_MAX = 1024,  /* TLS handshakes that wait for their clients, per worker. */
     CONN_STALLED_MS = 1000,   /* See above. */
     /* An acquire is refused when its connection has this many patient requests. */
@@ -99,6 +107,17 @@ enum {
 
 struct conns;
 
+/* A client that a follower forwards to this replica. */
+struct conn_forwarded {
+    paxos_id via;  /* The follower. */
+    uint32_t port; /* The port of this replica whose client it is. */
+    bool is_bound; /* Its listener forwards all clients, so it must not go elsewhere. */
+    bool has_credential;
+    struct credential_digest credential;
+    struct certified who; /* Has no principal if the client has no certificate. */
+    char address[ADDRESS_MAX];
+};
+
 /* Callbacks for requests and for the end of a connection.  `client` is a number that is never
  * reused.  The request is borrowed for the call. */
 struct conns_handler {
@@ -109,6 +128,8 @@ struct conns_handler {
     void (*forget)(void *context, uint64_t client);
     /* The client's certificate shows who it is.  Comes before its first request. */
     void (*identified)(void *context, uint64_t client, const struct certified *who);
+    /* A connection to CONN_PORT_PEERS stands for this client.  Comes before its first request. */
+    void (*forwarded)(void *context, uint64_t client, const struct conn_forwarded *who);
     /* A line was refused, and isn't passed to `request`.  May be NULL. */
     void (*refused)(void *context, uint64_t client, enum operation method,
                     enum wire_error error);
@@ -165,9 +186,33 @@ void conns_extend_deadline(struct conns *all, uint64_t client, uint64_t tag);
 /* Closes the connection of a client.  `reason` is a constant. */
 void conns_close(struct conns *all, uint64_t client, const char *reason);
 
-/* Closes the connections to a port whose certificates `context` revokes, now and later.  Takes
- * ownership of the reference. */
+/* Closes the connections to a port whose certificates `context` revokes, now and later.  It also
+ * judges the certificates of clients that are forwarded to that port, so each port with TLS needs
+ * one before a link arrives.  Takes ownership of the reference. */
 void conns_revoke(struct conns *all, uint32_t port, struct tls_context *context);
+
+/* Where connections are forwarded to. */
+struct conns_master {
+    struct forward_view view;
+    struct paxos_members members;
+    struct address address;  /* The peer port of view.master. */
+    struct tls_context *tls; /* For links; NULL: they are plain. */
+};
+
+/* Call it after each change.  Takes ownership of the reference `tls`. */
+void conns_set_master(struct conns *all, const struct conns_master *master);
+
+/* When conns_resume() must be called for the sake of forwarded connections. */
+uint64_t conns_wake_ms(const struct conns *all);
+
+/* The links that this replica has open.  Any thread may call it. */
+uint32_t conns_links(const struct conns *all);
+
+/* The principal of a listener, or of the local socket, which comes after the listeners. */
+static inline const char *conns_port_principal(const struct config *config, uint32_t port)
+{
+    return port < config->listeners_count ? config->listeners[port].principal : LEASE_ROOT;
+}
 
 /* Backpressure for all clients: while paused, no request is taken. */
 void conns_pause(struct conns *all, bool paused);
@@ -195,7 +240,7 @@ bool conns_has_deferred(const struct conns *all);
 /* Ends the turn: sends all output. */
 void conns_flush(struct conns *all);
 
-/* True if all output has been sent. */
+/* True if all output has been sent, and no dismissed client may still await replies. */
 bool conns_drained(const struct conns *all);
 
 #endif

@@ -84,23 +84,41 @@ static void handle_request(struct conn *c, uint64_t now_ms, const struct wire_re
     all->handler.request(all->handler.context, now_ms, c->number, tag, request);
 }
 
-static void handle_line(struct conn *c, uint64_t now_ms, struct wire_text line)
+/* False: the line must be handled again later. */
+static bool handle_line(struct conn *c, uint64_t now_ms, struct wire_text line)
 {
     struct conns *all = c->all;
+    if (c->use == CONN_UNKNOWN) {
+        conn_take_origin(c, now_ms, line);
+        return true;
+    }
     if (line.size > 0 && line.data[line.size - 1] == '\r') {
         line.size--;
     }
     if (line.size == 0) {
-        return;
+        return true;
     }
     struct wire_request request;
     struct wire_refusal refusal;
-    if (wire_parse_request(&all->memory, line, &request, &refusal)) {
-        handle_request(c, now_ms, &request, line.size);
-    } else {
+    enum conn_verdict verdict = CONN_FOR_HANDLER;
+    if (!wire_parse_request(&all->memory, line, &request, &refusal)) {
         conn_refuse(c, &refusal);
+        verdict = CONN_HANDLED;
+    } else if (c->use != CONN_PARSES || request.method == OP_CLIENT_FORWARD ||
+               request.method == OP_CLIENT_IDENTIFY) {
+        verdict = conn_forward_request(c, now_ms, &request);
+    }
+    if (verdict == CONN_FOR_HANDLER) {
+        handle_request(c, now_ms, &request, line.size);
     }
     wire_memory_reset(&all->memory);
+    return verdict != CONN_NOT_YET;
+}
+
+void conn_refuse_long_line(struct conn *c, uint64_t now_ms)
+{
+    conn_refuse_all(c, now_ms, WIRE_TOO_LARGE,
+                    "a line is longer than 768 KiB; the connection ends here");
 }
 
 /* Handles the complete lines in `data`, whose first `scanned` bytes contain no newline.
@@ -109,13 +127,16 @@ static size_t handle_lines(struct conn *c, uint64_t now_ms, const char *data, si
                            size_t scanned)
 {
     size_t at = 0;
+    if (c->use == CONN_RELAYS) {
+        const struct wire_text input = {.data = data, .size = size};
+        return conn_may_relay(c) ? conn_relay(c, now_ms, input, scanned) : 0;
+    }
     while (c->state == CONN_OPEN && conn_takes_requests(c) && conn_has_share(c)) {
         const size_t from = at > scanned ? at : scanned;
         const char *newline = size > from ? memchr(data + from, '\n', size - from) : NULL;
         const size_t line = newline != NULL ? (size_t)(newline - data) - at : size - at;
         if (line >= WIRE_LINE_MAX) {
-            conn_refuse_all(c, now_ms, WIRE_TOO_LARGE,
-                            "a line is longer than 768 KiB; the connection ends here");
+            conn_refuse_long_line(c, now_ms);
             return size;
         }
         if (newline == NULL) {
@@ -125,7 +146,9 @@ static size_t handle_lines(struct conn *c, uint64_t now_ms, const char *data, si
         if (c->marked && (--c->mark_left == 0 || now_ms >= c->all->mark_ms + CONN_MARK_MS)) {
             conn_unmark(c);
         }
-        handle_line(c, now_ms, (struct wire_text){.data = data + at, .size = line});
+        if (!handle_line(c, now_ms, (struct wire_text){.data = data + at, .size = line})) {
+            break;
+        }
         if (c->due_us != 0) {
             conn_on_taken(c, now_ms, line + 1);
         }
@@ -181,7 +204,7 @@ void conn_buffer_rest(struct conn *c, uint64_t now_ms, const char *rest, size_t 
 
 void conn_handle_input(struct conn *c, uint64_t now_ms, const char *data, size_t size)
 {
-    if (data[0] == TLS_FIRST_BYTE && c->tls == NULL) {
+    if (data[0] == TLS_FIRST_BYTE && c->tls == NULL && !conn_is_link(c)) {
         conn_refuse_all(c, now_ms, WIRE_INVALID_REQUEST, "this port has no TLS");
         return;
     }

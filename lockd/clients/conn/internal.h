@@ -10,7 +10,10 @@
  *     print.c   printing replies and notifications
  *     heard.c   up to when all requests are taken
  *     tls.c     TLS between the socket and the others
+ *     forward.h forwarding to the master
  *
+ *     DIALING, for a link
+ *       |
  *     SHAKING, with TLS
  *       | handshake
  *       v      end of input             all answered and sent
@@ -32,6 +35,7 @@
 #include "paxos/base/hash_table.h"
 #include "paxos/base/list.h"
 
+#include <stdatomic.h>
 #include <sys/uio.h>
 
 enum {
@@ -47,7 +51,20 @@ enum {
     CONN_PROBE_S = 30, /* After so much silence the kernel probes whether the client exists. */
 };
 
-enum conn_state { CONN_SHAKING, CONN_OPEN, CONN_ENDING, CONN_LINGERING, CONN_DEAD };
+/* A link has the number of its client, with this bit. */
+#define CONN_LINK_BIT (UINT64_C(1) << 63)
+
+enum conn_state { CONN_DIALING, CONN_SHAKING, CONN_OPEN, CONN_ENDING, CONN_LINGERING, CONN_DEAD };
+
+/* What becomes of the lines that a connection receives. */
+enum conn_use {
+    CONN_PARSES,    /* They are requests for the handler. */
+    CONN_UNASKED,   /* The listener forwards, from the first request on. */
+    CONN_UNKNOWN,   /* A follower's link, whose first line is its origin. */
+    CONN_DISMISSED, /* Requests are refused. */
+    CONN_WAITS,     /* They stay unread until there is a way to the master. */
+    CONN_RELAYS,    /* They are copied to the partner. */
+};
 
 /* Shared bytes that are sent after the first `at` bytes of the connection's own output. */
 struct conn_piece {
@@ -72,6 +89,9 @@ struct conn {
     ev_io writer; /* Active only while the socket accepts no more. */
     int fd;
     enum conn_state state;
+    enum conn_use use;
+    struct conn_forward *forward;         /* NULL: it has nothing to do with forwarding. */
+    struct credential_digest *credential; /* What the client has shown; NULL: none. */
     struct tls_context *tls_context; /* With TLS: for the stream, before there is one. */
     struct tls_stream *tls;          /* NULL: plain, or the handshake has not begun. */
     struct handshake_step *step;        /* Not NULL: only another thread may use `tls`. */
@@ -159,6 +179,12 @@ struct conns {
     uint64_t polls_ms[CONN_POLLS]; /* When the last polls began; the oldest comes next. */
     uint32_t poll, readable;       /* Next in polls_ms; connections that the last poll named. */
     uint64_t heard_ms; /* See conns_heard_ms(). */
+    struct conns_master master;
+    struct tls_ticket *ticket; /* For links to that master; NULL: none. */
+    /* Each struct conn_forward is in one of these; only the first are stepped in a pass. */
+    struct list forward_due, forward_steady;
+    uint64_t forward_wake_ms; /* When the next pass is due. */
+    atomic_uint links;
     bool requests; /* Requests were taken since this was last cleared. */
 };
 
@@ -167,7 +193,19 @@ static inline size_t conn_unsent(const struct conn *c)
     return c->out.size - c->out_sent + c->shared_unsent + c->sealed;
 }
 
+/* Is it a link that this replica has opened?  The handler never hears of those. */
+static inline bool conn_is_link(const struct conn *c)
+{
+    return (c->number & CONN_LINK_BIT) != 0;
+}
+
 /* conn.c */
+
+/* Is there a place for another connection?  May close an idle one to make room. */
+bool conns_have_room(struct conns *all, bool is_local);
+
+/* Adds an open connection that isn't read yet.  NULL: out of memory, and `fd` stays open. */
+struct conn *conn_new(struct conns *all, uint64_t number, int fd);
 
 struct conn *conn_find(const struct conns *all, uint64_t client); /* NULL: it has ended. */
 
@@ -193,6 +231,10 @@ void conn_refuse_overdue(struct conn *c, const struct wire_request *request);
 /* Sends an error reply that concerns no single request, and then conn_linger(). */
 void conn_refuse_all(struct conn *c, uint64_t now_ms, enum wire_error error,
                      const char *detail);
+
+/* Adds whole lines to the output.  Never closes the connection at once.  `lines` NULL: there was no
+ * memory for them. */
+void conn_append(struct conn *c, const char *lines, size_t size);
 void conns_send(struct conns *all); /* Sends the output of all connections. */
 void conn_on_writable(struct ev_loop *loop, ev_io *io, int events);
 void conn_drop_output(struct conn *c);
@@ -253,6 +295,8 @@ bool conn_has_share(const struct conn *c);
  * that whole buffer. */
 void conn_handle_input(struct conn *c, uint64_t now_ms, const char *data, size_t size);
 
+void conn_refuse_long_line(struct conn *c, uint64_t now_ms);
+
 /* Replaces the connection's buffered input with `rest`, which may be a part of it. */
 void conn_buffer_rest(struct conn *c, uint64_t now_ms, const char *rest, size_t size);
 bool conn_reserve_input(struct conn *c, size_t capacity); /* False: the connection is dead. */
@@ -284,6 +328,9 @@ void conn_on_readable(struct ev_loop *loop, ev_io *io, int events);
 bool conn_tls_begin(struct conn *c, struct tls_context *context, uint64_t now_ms);
 void conn_tls_free(struct conn *c);
 
+/* Begins the handshake of a link, with its tls_context.  The master must have `uri`. */
+void conn_tls_connect(struct conn *c, const char *uri, struct tls_ticket *ticket, uint64_t now_ms);
+
 /* Queues a handshake that has input. */
 void conn_tls_queue(struct conn *c);
 
@@ -306,5 +353,43 @@ void conn_tls_sent(struct conn *c, size_t size);
 /* Before the end of the connection: adds the proper end of TLS to its output.  False: it was
  * added before, or the connection is plain. */
 bool conn_tls_end(struct conn *c);
+
+/* forward.c */
+
+enum conn_verdict {
+    CONN_FOR_HANDLER,
+    CONN_HANDLED,
+    CONN_NOT_YET, /* The line must stay in the input. */
+};
+
+/* Call it for client.forward and client.identify, and for each request unless `use` is PARSES. */
+enum conn_verdict conn_forward_request(struct conn *c, uint64_t now_ms,
+                                       const struct wire_request *request);
+void conn_forward_end(struct conn *c, const char *reason); /* For conn_kill(), with `forward`. */
+void conns_forward(struct conns *all); /* Takes the steps that are due. */
+bool conns_forward_drained(const struct conns *all);
+void conns_forward_free(struct conns *all); /* After all connections have ended. */
+
+/* link.c */
+
+void conn_link_connected(struct conn *link); /* Or has failed to connect. */
+void conn_link_send_origin(struct conn *link);
+void conn_link_drained(struct conn *link); /* All its output is sent. */
+bool conn_has_partner(const struct conn *c); /* A client has a link, or a link a client. */
+bool conn_may_relay(const struct conn *c);   /* It has a partner, and that has room. */
+
+/* Copies the whole lines of `input`, whose first `scanned` bytes have no newline, to the partner.
+ * Returns their size. */
+size_t conn_relay(struct conn *c, uint64_t now_ms, struct wire_text input, size_t scanned);
+void conn_relay_end_of_input(struct conn *c); /* Of a client that has a partner. */
+
+/* admit.c */
+
+void conn_take_origin(struct conn *c, uint64_t now_ms, struct wire_text line);
+void conn_mark_identified(struct conn *c); /* The client has a principal now. */
+
+/* The connection's certificate that the lists of `port` may revoke; NULL: none.  A link has two:
+ * its replica's for CONN_PORT_PEERS, and at the master also its client's. */
+const struct tls_stream *conn_certificate(const struct conn *c, uint32_t port);
 
 #endif

@@ -211,7 +211,9 @@ static void on_output_empty(struct conn *c)
     c->out.size = c->out_sent = 0;
     c->pieces_first = c->pieces_count = 0;
     return_buffer(c);
-    if (c->state == CONN_ENDING && c->tags.count == 0) {
+    if (conn_is_link(c)) {
+        conn_link_drained(c);
+    } else if (c->state == CONN_ENDING && c->tags.count == 0 && !conn_has_partner(c)) {
         conn_kill(c, "end of input");
     } else if (c->state == CONN_LINGERING && c->tags.count == 0) {
         /* Closing now could reset the connection while more input is on its way, and the client
@@ -240,7 +242,7 @@ static void update_slow(struct conn *c)
 {
     const size_t unsent = conn_unsent(c);
     const bool slow = c->slow ? unsent > CONN_EVENTS_PAUSE / 2 : unsent > CONN_EVENTS_PAUSE;
-    if (slow != c->slow && c->state != CONN_DEAD) {
+    if (slow != c->slow && c->state != CONN_DEAD && !conn_is_link(c)) {
         c->slow = slow;
         c->all->handler.slow(c->all->handler.context, c->number, slow);
     }
@@ -281,6 +283,10 @@ static void send_some(struct conns *all)
          !list_empty(&all->dirty) && count < SOCKETS_MAX && used < CONN_VECTORS;) {
         struct conn *c = LIST_ELEMENT(all->dirty.next, struct conn, dirty_at);
         unmark_dirty(c);
+        if (c->state == CONN_DIALING) {
+            conn_link_connected(c);
+            continue;
+        }
         if (c->out.failed) {
             conn_kill(c, "out of memory");
             continue;
@@ -324,6 +330,27 @@ void conn_on_writable(struct ev_loop *loop, ev_io *io, int events)
 
 /* ----------------------------------------------------------------- printing */
 
+static bool buffers_are_full(const struct conn *c)
+{
+    const struct conns *all = c->all;
+    return c->stranger
+               ? all->buffered > all->buffered_max / 2 && conn_unsent(c) > CONN_SMALL_BUFFER
+               : all->buffered > all->buffered_max && conn_unsent(c) > CONN_OUTPUT_PAUSE;
+}
+
+void conn_append(struct conn *c, const char *lines, size_t size)
+{
+    if (c->state == CONN_LINGERING) {
+        return; /* The error that ends the connection must be its last line. */
+    }
+    borrow_buffer(c);
+    const size_t capacity = c->out.capacity;
+    wire_append(&c->out, lines, lines != NULL ? size : 0);
+    c->all->buffered += c->out.capacity - capacity;
+    c->out.failed = c->out.failed || lines == NULL || buffers_are_full(c);
+    conn_mark_dirty(c);
+}
+
 /* Called after printing into the connection's buffer.  `capacity` is its former capacity. */
 static void on_printed(struct conn *c, size_t capacity)
 {
@@ -332,10 +359,7 @@ static void on_printed(struct conn *c, size_t capacity)
     conn_mark_dirty(c);
     if (conn_unsent(c) > all->config->output_max_bytes) {
         conn_kill(c, "too much unread output");
-    } else if (c->stranger ? all->buffered > all->buffered_max / 2 &&
-                                 conn_unsent(c) > CONN_SMALL_BUFFER
-                           : all->buffered > all->buffered_max &&
-                                 conn_unsent(c) > CONN_OUTPUT_PAUSE) {
+    } else if (buffers_are_full(c)) {
         conn_kill(c, "the buffers of all connections are full");
     } else {
         update_slow(c);

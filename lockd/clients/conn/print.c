@@ -4,18 +4,13 @@
  */
 #include "lockd/clients/conn/internal.h"
 
-static void on_credential_accepted(struct conn *c)
-{
-    if (c != NULL) {
-        c->stranger = false;
-        conn_mark_requested(c);
-    }
-}
-
 void conns_reply(struct conns *all, uint64_t client, uint64_t tag, struct wire_reply *reply)
 {
-    if (reply->method == OP_CLIENT_IDENTIFY && reply->error == WIRE_OK) {
-        on_credential_accepted(conn_find(all, client));
+    if ((reply->method == OP_CLIENT_IDENTIFY && reply->error == WIRE_OK) || reply->identified) {
+        struct conn *c = conn_find(all, client);
+        if (c != NULL) {
+            conn_mark_identified(c);
+        }
     }
     struct wire_buffer *out = conn_reply_begin(all, client, tag, &reply->id);
     if (out != NULL) {

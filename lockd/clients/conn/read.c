@@ -72,7 +72,7 @@ uint32_t conns_active_clients(struct conns *all, uint64_t now_ms)
 static void count_reader(struct conn *c, uint64_t now_ms)
 {
     conns_active_clients(c->all, now_ms);
-    if (c->active_interval != c->all->active_interval) {
+    if (c->active_interval != c->all->active_interval && !conn_is_link(c)) {
         c->active_interval = c->all->active_interval;
         c->all->active_count++;
     }
@@ -98,9 +98,18 @@ static struct iovec room_for_input(struct conn *c, char *shared, size_t size)
 
 static void on_end_of_input(struct conn *c)
 {
-    if (c->state == CONN_LINGERING || (c->tags.count == 0 && conn_unsent(c) == 0)) {
+    if (conn_is_link(c)) {
+        const bool has_failed = c->tls != NULL && tls_stream_state(c->tls) == TLS_FAILED;
+        conn_kill(c, has_failed ? tls_stream_why(c->tls) : "it has closed the connection");
+        return;
+    }
+    if (c->state == CONN_LINGERING ||
+        (c->tags.count == 0 && conn_unsent(c) == 0 && !conn_has_partner(c))) {
         conn_kill(c, "end of input");
         return;
+    }
+    if (conn_has_partner(c)) {
+        conn_relay_end_of_input(c);
     }
     ev_io_stop(c->all->loop, &c->reader);
     conn_drop_input(c);

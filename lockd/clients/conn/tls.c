@@ -103,6 +103,21 @@ bool conn_tls_begin(struct conn *c, struct tls_context *context, uint64_t now_ms
     return all->content != NULL && all->handshake_thread != NULL;
 }
 
+static void update_sealed(struct conn *c);
+
+void conn_tls_connect(struct conn *c, const char *uri, struct tls_ticket *ticket, uint64_t now_ms)
+{
+    if (conn_tls_begin(c, c->tls_context, now_ms)) {
+        c->tls = tls_stream_connect(c->tls_context, /* host= */ NULL, uri, ticket);
+    }
+    if (c->tls == NULL) {
+        conn_kill(c, "out of memory");
+        return;
+    }
+    update_sealed(c);
+    await_client(c);
+}
+
 void conn_tls_free(struct conn *c)
 {
     leave_queue(c);
@@ -157,7 +172,8 @@ void conns_revoke(struct conns *all, uint32_t port, struct tls_context *context)
     tls_context_release(all->revoking[port]);
     all->revoking[port] = context;
     LIST_FOR_EACH(c, &all->open, struct conn, open_at) {
-        if (c->port == port && c->tls != NULL && c->state != CONN_SHAKING && is_revoked(c)) {
+        const struct tls_stream *certificate = conn_certificate(c, port);
+        if (certificate != NULL && tls_stream_is_revoked(certificate, context)) {
             conn_kill(c, "its certificate has been revoked");
         }
     }
@@ -175,6 +191,12 @@ static bool identify(struct conn *c, uint64_t now_ms)
     if (is_revoked(c)) { /* The list came after the handshake began. */
         conn_kill(c, "its certificate has been revoked");
         return false;
+    }
+    if (conn_is_link(c)) {
+        conn_link_send_origin(c);
+    }
+    if (c->port == CONN_PORT_PEERS) {
+        return c->state == CONN_OPEN; /* The certificate is a replica's, and not the client's. */
     }
     if (!certificates_identify(all->config, c->tls, &who, error)) {
         log_failure(c, now_ms, error);
@@ -244,7 +266,8 @@ static void continue_handshake(struct conn *c, uint64_t now_ms)
     }
     if (c->tls == NULL) {
         c->tls = tls_stream_accept(c->tls_context);
-        if (c->tls != NULL && all->config->listeners[c->port].tls.client_cert_optional) {
+        if (c->tls != NULL && c->port != CONN_PORT_PEERS &&
+            all->config->listeners[c->port].tls.client_cert_optional) {
             tls_stream_allow_no_certificate(c->tls);
         }
     }
@@ -265,6 +288,8 @@ static void on_step(void *owner, const void *content, size_t size)
     c->active_ms = now_ms;
     if (tls_stream_state(c->tls) == TLS_HANDSHAKING) {
         await_client(c);
+    } else if (tls_stream_state(c->tls) == TLS_FAILED && conn_is_link(c)) {
+        conn_kill(c, tls_stream_why(c->tls));
     } else if (tls_stream_state(c->tls) == TLS_FAILED) {
         log_failure(c, now_ms, tls_stream_why(c->tls));
         conn_linger(c, now_ms);

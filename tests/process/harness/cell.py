@@ -410,7 +410,8 @@ class Cell:
         best = None
         for replica in among if among is not None else self.running():
             status = replica.status(timeout=1.0)
-            if status is None or status["role"] != "master" or not status["serving"]:
+            if status is None or status["role"] != "master" or not status["serving"] or \
+                    "via" in status:
                 continue
             if best is None or status["epoch"] > best[0]:
                 best = (status["epoch"], replica)

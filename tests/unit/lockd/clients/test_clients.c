@@ -49,7 +49,8 @@ static void on_request(void *context, uint64_t now_ms, uint64_t client, uint64_t
     assert_true(now_ms <= clock_boottime_ms());
     assert_int_equal(request->method, OP_NODE_GET);
     assert_memory_equal(request->name.data, "/ls/a/f", 7);
-    assert_string_equal(clients_principal(w->clients, client), principals[clients_port(client)]);
+    assert_string_equal(clients_principal(w->clients, client),
+                        principals[clients_port(w->clients, client)]);
     w->requests++;
     w->last = client;
     if (!w->silent) {

@@ -14,7 +14,6 @@ static const struct wire_text names[] = {{"/ls/a", 5}, {"/ls/a/\"b\"", 9}};
 
 static const struct wire_notification notifications[] = {
     {.notice = WIRE_WATCH_PROGRESS, .revision = WIRE_NUMBER_MAX},
-    {.notice = WIRE_CLIENT_LEAVE},
     {.notice = WIRE_WATCH_END},
     {.notice = WIRE_WATCH_END, .master = {"127.0.0.1:7401", 14}, .master_id = 2},
     {.notice = WIRE_WATCH_EVENT, .watch = 7, .event = {.change = WIRE_GAP, .revision = 88}},
@@ -116,6 +115,7 @@ static const struct wire_notification notifications[] = {
      .names = names,
      .names_count = 2},
     {.notice = WIRE_CACHE_INVALIDATE, .session = 1, .number = WIRE_NUMBER_MAX},
+    {.notice = WIRE_CLIENT_LEAVE},
 };
 
 enum { NOTIFICATIONS = sizeof notifications / sizeof notifications[0] };
