@@ -82,6 +82,7 @@ nav:
       - internals/backups.md
       - internals/service.md
       - internals/overload.md
+      - internals/forwarding.md
       - internals/client.md
       - internals/groups.md
       - internals/transactions.md

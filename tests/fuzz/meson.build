@@ -30,6 +30,7 @@ fuzz_targets = {
   'lines': {'link_with': shell_lib},
   'notify': {'link_with': shell_lib},
   'orders': {'link_with': [mover_lib, lease_lib]},
+  'origin': {'link_with': shell_lib},
   'peer': {'link_with': paxos_lib},
   'pieces': {'link_with': shell_lib},
   'proc': {'link_with': clock_lib},

@@ -133,6 +133,7 @@ METHODS = {
     "lock.check": ("sequencer", ""),
     "cell.status": ("", ""),
     "client.identify": ("", ""),
+    "client.forward": ("", ""),
 }
 
 
