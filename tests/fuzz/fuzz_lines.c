@@ -118,6 +118,8 @@ static void open_once(void)
         loop = ev_loop_new(EVFLAG_AUTO);
         conns = conns_new(loop, &config, /* workers= */ 1, &handler);
         assert(loop != NULL && conns != NULL);
+        /* The master passes client.forward on like any request. */
+        conns_set_master(conns, &(struct conns_master){.view = {.self = 1, .serving = true}});
     }
 }
 

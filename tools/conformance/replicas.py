@@ -60,6 +60,7 @@ class Connection:
         self.requests = 0
         self.unanswered = 0
         self.ended = False  # The client sends no more.
+        self.forwarded_to = 0  # The number of a master, after client.forward.
         self.outbox: asyncio.Queue[bytes] = asyncio.Queue()
         self.sending = asyncio.ensure_future(self._send())
 
@@ -84,6 +85,10 @@ class Connection:
                     await self.writer.drain()
                     if pieces > 1:
                         await asyncio.sleep(PIECE_PAUSE)
+
+    def answerer(self) -> int:
+        """The number of the replica that executes the connection's requests."""
+        return self.forwarded_to or self.replica.number
 
     def is_open(self) -> bool:
         return not self.writer.is_closing()
@@ -118,8 +123,10 @@ class Replica:
         self.cut()
 
     def cut(self) -> None:
-        for connection in self.connections:
-            connection.cut()
+        for replica in self.replicas.all:
+            for connection in replica.connections:
+                if self.number in (replica.number, connection.forwarded_to):
+                    connection.cut()
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         connection = Connection(self, writer)
@@ -192,15 +199,15 @@ class Replicas:
         self.requests += 1
         self.changed()
 
-    def _take_fault(self, replica: Replica, request: Request) -> Fault:
-        for fault in self.faults if replica.number == self.cell.master else ():
+    def _take_fault(self, replica: int, request: Request) -> Fault:
+        for fault in self.faults if replica == self.cell.master else ():
             if request.method in fault.methods and fault.times > 0:
                 fault.times -= 1
                 return fault
         return Fault(())
 
     def _serve(self, connection: Connection, request: Request) -> None:
-        fault = self._take_fault(connection.replica, request)
+        fault = self._take_fault(connection.answerer(), request)
         connection.requests += 1
         connection.unanswered += 1
 
@@ -218,8 +225,21 @@ class Replicas:
             connection.cut()
         elif fault.refuse is not None:
             self._answer(connection, request, fault.refuse.members())
+        elif connection.forwarded_to not in (0, self.cell.master):
+            reply(Refused("unavailable").members())
+        elif request.method == "client.forward":
+            reply(self._forward(connection))
         else:
-            self.cell.serve(connection.replica.number, request, reply)
+            self.cell.serve(connection.answerer(), request, reply)
+
+    def _forward(self, connection: Connection) -> Members:
+        master = self.cell.master
+        server = self.all[master - 1].server
+        if master == 0 or server is None or not server.is_serving():
+            return Refused("unavailable").members()
+        connection.forwarded_to = master
+        via = connection.replica.number
+        return {"result": {"master_id": master, **({} if via == master else {"via": via})}}
 
     def _answer(self, connection: Connection, request: Request, answer: Members,
                 together: bool = False) -> None:

@@ -61,12 +61,17 @@ def scenarios() -> list[str]:
 
 # ---------------------------------------------------------------------- right clients
 
-@case("liblockd and the manual's client in Python pass all scenarios", seconds=90)
+@case("liblockd and the manual's client in Python, also if forwarded, pass all scenarios", seconds=90)
 def _() -> None:
-    clients = ((LOCKCTL, "lock", "--ephemeral", "-p", "backup", "--", *JOB), python_client())
+    ask = """link.sendall(b'{"jsonrpc":"2.0","id":0,"method":"client.forward"}\\n')
+                if "result" not in json.loads(link.makefile().readline()):
+                    raise OSError
+                sent = now()"""
+    clients = ((LOCKCTL, "lock", "--ephemeral", "-p", "backup", "--", *JOB), python_client(),
+               python_client(("sent = now()", ask)))
     with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
         found = list(pool.map(lambda command: failures(*command), clients))
-    assert found == [{}, {}], found
+    assert found == [{}, {}, {}], found
 
 
 # --------------------------------------------------------------------- broken clients
