@@ -86,8 +86,7 @@ static enum forward_action find_master(struct forward *f, const struct forward_v
                                        uint64_t now_ms)
 {
     if (view->serving && !view->stopping) {
-        /* The follower decides when a link has outlived its master. */
-        return enter(f, f->is_link ? FORWARD_OFF : FORWARD_LOCAL, FORWARD_SERVE);
+        return enter(f, FORWARD_LOCAL, FORWARD_SERVE);
     }
     const bool too_old = view->master != 0 && !view->supported;
     if (view->stopping || too_old || now_ms >= min_of(f->until_ms, hopeless_ms(view))) {
@@ -116,7 +115,8 @@ static bool is_outdated(const struct forward *f, const struct forward_view *view
         return true;
     }
     if (f->state == FORWARD_LOCAL) {
-        return !view->serving;
+        /* The follower decides when a link has outlived its master. */
+        return !view->serving && !f->is_link;
     }
     /* A follower that only misses a few heartbeats may still have a working link. */
     return (has_master(view) && (view->serving || view->master != f->master)) ||

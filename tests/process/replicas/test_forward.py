@@ -187,6 +187,20 @@ def _():
         assert follower.wait_exit() == 0
 
 
+@case("a master that stops keeps its links until their clients have been told to leave")
+def _():
+    with running(plain=True, **STEADY) as (cell, master, follower), forwarded(follower) as c:
+        c.call("node.put", name="/ls/local/a", content="")
+        cell.wait_settled()
+        master.killed = True
+        master.process.terminate()
+        assert c.notice() == LEAVE
+        time.sleep(0.1)  # A request may be on its way for so long.
+        assert refusal(c, "node.put", name="/ls/local/b", content="").name == "unavailable"
+        c.close()
+        assert master.wait_exit() == 0
+
+
 @case("a paused follower delays a KeepAlive, and the lease still ends")
 def _():
     with running(plain=True, **FIRM) as (_cell, master, follower):
