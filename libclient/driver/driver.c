@@ -165,7 +165,7 @@ static bool add_channel(struct driver *d)
     return true;
 }
 
-/* Carries out the requests of all engines of a group.  A report to one engine may create work
+/* Carries out the requests of all engines of a client.  A report to one engine may create work
  * for any other, so this repeats until no engine gets a report.  If memory for a subengine's
  * channel is short, its connection attempts time out. */
 static void apply_group(struct driver *d, struct engine *e)

@@ -5,7 +5,7 @@
  * Everything is registered with one epoll descriptor, which never changes:
  *
  *     driver.epoll ---+--- the engine's channel: its connection, and with TLS a spare one
- *                     +--- in a group: a channel for each subengine
+ *                     +--- a channel for each subengine: other cells, nearby read replicas
  *                     +--- a timer, for the earliest engine_request.wake_at_ms
  *                     +--- an eventfd, for driver_wake()
  *

@@ -249,7 +249,7 @@ static void count_call(struct call *c, bool comes)
     struct engine *e = c->engine;
     const size_t one = comes ? 1 : (size_t)-1;
     e->calls_count += one;
-    e->program_calls += c->kind->upkeep ? 0 : one;
+    e->program_calls += c->kind->upkeep || c->queue == &e->nearby.lent ? 0 : one;
     e->replica_reads_count += c->queue == &e->replica_reads ? one : 0;
     if (c->session != NULL) {
         c->session->outstanding += one;
@@ -308,14 +308,19 @@ bool call_move(struct call *c, struct engine *e, struct lockd_session *session)
     return true;
 }
 
-void call_require_master(struct call *c)
+void call_change_queue(struct call *c, struct call_queue *queue)
 {
     call_detach(c);
     count_call(c, /* comes= */ false);
+    c->queue = queue;
+    count_call(c, /* comes= */ true);
+}
+
+void call_require_master(struct call *c)
+{
     c->request.level = WIRE_LINEARIZABLE;
     c->request.min_revision = c->request.read_wait_ms = c->request.max_age_ms = 0;
-    c->queue = queue_of(c);
-    count_call(c, /* comes= */ true);
+    call_change_queue(c, queue_of(c));
 }
 
 void call_set_timer(struct call *c)
@@ -354,6 +359,9 @@ void call_free(struct call *c)
     call_detach(c);
     if (c->partner != NULL) {
         resume_partner(c->partner);
+    }
+    if (c->twin != NULL) {
+        c->twin->twin = NULL;
     }
     if (c->fifo_entries != NULL) {
         name_fifo_detach(c);

@@ -105,6 +105,7 @@ struct call {
     };
     uint32_t fanout_tag;             /* Tells the requests of one fan-out apart. */
     uint32_t lock_list_cell;         /* For a list of all locks: the cell in its cursor. */
+    struct call *twin;               /* Links a read and its copy for a nearby replica. */
     struct call *partner;            /* Links a command and its cancellation. */
     /* Owned.  NULL if the call has no session, or deletes nothing. */
     struct deletion *deletion;
@@ -185,6 +186,8 @@ void call_pause_until(struct call *c, uint64_t retry_ms);
 /* Moves a call that no cell has executed to a different engine or session.  The call is then
  * IDLE.  Returns false if out of memory; nothing has changed then. */
 bool call_move(struct call *c, struct engine *e, struct lockd_session *session);
+/* Moves a call without a session to a different queue of its engine.  The call is then IDLE. */
+void call_change_queue(struct call *c, struct call_queue *queue);
 /* Makes a read linearizable, so that it goes to the master.  The call is then IDLE. */
 void call_require_master(struct call *c);
 /* Lets the cell forget the call's outcome.  The cell never executes the request after that, and
@@ -263,6 +266,9 @@ bool error_is_outcome(enum wire_error error);
 void call_explain_refusal(struct call *c, struct wire_text message);
 /* Whether the replica refused the request because it isn't the master. */
 bool error_is_not_master(enum wire_error error);
+/* Whether the reply shows an older state than an earlier one.  The read must then be repeated,
+ * or the program would see the state go backwards. */
+bool call_is_behind(const struct call *c, const struct wire_reply *reply);
 /* Treats the reply as the call's outcome. */
 void call_fail(struct call *c, uint64_t now_ms, enum lockd_rc rc,
                const struct wire_reply *reply);

@@ -29,6 +29,7 @@ static void init(struct engine *e, const struct engine_config *config)
     call_queue_init(&e->urgent, NULL);
     call_queue_init(&e->common, NULL);
     call_queue_init(&e->replica_reads, NULL);
+    call_queue_init(&e->nearby.lent, NULL);
     list_init(&e->runnable);
     list_init(&e->sessions);
     list_init(&e->observers);
@@ -92,6 +93,14 @@ enum lockd_rc engine_new(const struct engine_config *config, struct engine **ret
     return LOCKD_OK;
 }
 
+void engine_add_subengine(struct engine *entry_engine, struct engine *e)
+{
+    assert(entry_engine->subengines_count < ENGINE_SUBENGINES_MAX);
+    engine_set_credential(e, entry_engine->link.credential);
+    e->entry_engine = entry_engine;
+    entry_engine->subengines[entry_engine->subengines_count++] = e;
+}
+
 static bool is_group_entry(const struct engine *e)
 {
     return e->group != NULL && e->entry_engine == e;
@@ -112,6 +121,7 @@ void engine_close(struct engine *e, uint64_t now_ms)
         return;
     }
     e->closed = true;
+    nearby_close(e, now_ms);
     if (is_group_entry(e)) {
         group_close(e, now_ms);
     }
@@ -171,6 +181,7 @@ void engine_free(struct engine *e)
             free(LIST_ELEMENT(node, struct log_line, event));
         }
     }
+    engine_free(e->nearby.engine);
     link_free(e);
     assert(e->calls_count == 0);
     slots_free(&e->slots);

@@ -35,7 +35,8 @@
  * *subengine*, with a connection of its own, for each other cell that it uses.  The driver
  * treats each subengine as in 1 to 3.  A call of any engine may change the request of any other,
  * so the driver reads all requests after each call.  Only the entry engine has events, and takes
- * the program's calls.
+ * the program's calls.  A subengine also has the second connection over which a cell's weak
+ * reads go to a nearby read replica, whether the cell is in a group or not.
  *
  * The engine is deterministic: the same configuration and seed, with the same calls at the
  * same times, give the same output byte for byte.  `now_ms` never decreases, and it
@@ -55,7 +56,9 @@
 
 enum {
     ENGINE_ENDPOINTS_MAX = 32,  /* Configured and learned. */
-    ENGINE_SUBENGINES_MAX = 63, /* Other cells of a group that one client may ever use. */
+    ENGINE_OTHER_CELLS_MAX = 63, /* Other cells of a group that one client may ever use. */
+    /* One for each other cell, and one for the weak reads of each cell. */
+    ENGINE_SUBENGINES_MAX = 2 * ENGINE_OTHER_CELLS_MAX + 1,
     ENGINE_ADDRESS_MAX = 272,   /* "host:port" or "unix:/path", with the NUL. */
     ENGINE_LOCAL_PATH_MAX = 107,
     ENGINE_ERROR_TEXT_MAX = 448,
@@ -146,10 +149,10 @@ struct engine_request {
 /* Valid until the next call of anything but an accessor. */
 const struct engine_request *engine_request(struct engine *e);
 
-/* Returns the number of subengines, which never decreases; 0 outside a group. */
+/* Returns the number of subengines, which never decreases. */
 uint32_t engine_subengines_count(const struct engine *entry_engine);
 
-/* Returns the engine for one of the other cells of a group.  A subengine keeps its index, is
+/* Returns the engine of one of the client's further connections.  A subengine keeps its index, is
  * freed with its entry engine, and accepts only the functions of this section.  On the entry
  * engine, engine_set_credential(), engine_paused() and engine_close() also cover all
  * subengines.  Each engine numbers its links independently. */

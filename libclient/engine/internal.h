@@ -5,6 +5,7 @@
  *     engine.c        lifetime, the interface to the driver, timers, events
  *     link.c          the one connection: find the master, supervise it, leave it
  *     endpoints.c     which endpoint to try next
+ *     nearby.c        a second connection, for weak reads at a nearby read replica
  *     input.c         received bytes, split into replies and notifications
  *     call.c          a request from its submission to its result
  *     request.c       checks and copies what the program requests
@@ -35,6 +36,7 @@
 #include "libclient/group/group.h"
 #include "libclient/group/types.h"
 #include "libclient/engine/link.h"
+#include "libclient/engine/nearby.h"
 #include "libclient/engine/watch.h"
 #include "libclient/shared/invalid.h"
 #include "paxos/base/hash_table.h"
@@ -222,7 +224,7 @@ struct engine {
     size_t sessions_count;    /* Including ended ones that aren't freed yet. */
     size_t live_sessions;     /* Neither expired nor closed. */
     size_t calls_count;
-    size_t program_calls;       /* Unfinished calls, except those for upkeep. */
+    size_t program_calls;       /* Unfinished calls, except for upkeep and in `nearby.lent`. */
     size_t replica_reads_count; /* Those of `program_calls` in the queue `replica_reads`. */
     size_t in_flight;           /* Sent and unanswered calls. */
     size_t answers_due;         /* Those of `in_flight` that aren't waiting acquires. */
@@ -241,6 +243,9 @@ struct engine {
     struct engine *entry_engine;
     struct group *group;        /* NULL: in no group. */
     struct group_engine in_group;
+    struct nearby nearby;
+    struct engine *nearby_of; /* The engine whose second connection this one has; NULL: none. */
+    /* In the entry engine: all other engines, in the order of their creation. */
     struct engine *subengines[ENGINE_SUBENGINES_MAX];
     uint32_t subengines_count;
 };
@@ -267,6 +272,8 @@ static inline uint64_t end_after_pause(uint64_t until_ms, uint64_t now_ms, uint6
 }
 
 /* engine.c */
+/* Makes a new engine known to the driver.  The caller still owns it. */
+void engine_add_subengine(struct engine *entry_engine, struct engine *e);
 /* Records why the current endpoint doesn't serve, and logs it. */
 void engine_set_trouble(struct engine *e, const char *why);
 /* Records it without logging it: only one call has failed. */

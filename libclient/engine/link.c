@@ -539,6 +539,7 @@ static void on_probe_answered(struct call *c, uint64_t now_ms, const struct wire
         return;
     }
     endpoints_members(&e->endpoints, status);
+    nearby_note_status(e, status);
     e->link.members_ms = now_ms + random_between(&e->endpoints, MEMBERS_MS / 2, MEMBERS_MS);
     endpoints_note_epoch(&e->endpoints, status->epoch);
     if (e->link.state == LINK_LEAVING || (e->link.state == LINK_READY && status->serving) ||
@@ -724,11 +725,17 @@ void link_update(struct engine *e, uint64_t now_ms)
     } else {
         link_update_alone(e, now_ms);
     }
+    if (e->nearby_of != NULL) {
+        link_update(e->nearby_of, now_ms);
+    }
 }
 
 void link_update_alone(struct engine *e, uint64_t now_ms)
 {
     struct link *l = &e->link;
+    if (e->nearby.cell_has_read_replica || e->nearby.link != 0) {
+        nearby_update(e, now_ms);
+    }
     if (l->state == LINK_NONE && is_needed(e)) {
         connect_to_current(e, now_ms);
     } else if (l->state == LINK_LEAVING && !has_answers_to_wait_for(e)) {

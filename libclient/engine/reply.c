@@ -277,9 +277,7 @@ static void apply_effect(struct call *c, uint64_t now_ms, const struct wire_repl
     }
 }
 
-/* Whether the reply shows an older state than an earlier one.  The read must then be repeated,
- * or the program would see the state go backwards. */
-static bool is_behind(const struct call *c, const struct wire_reply *reply)
+bool call_is_behind(const struct call *c, const struct wire_reply *reply)
 {
     return call_is_levelled(c) && c->request.level != WIRE_STALE && reply->has_position &&
            reply->revision < c->engine->newest_revision;
@@ -322,7 +320,8 @@ void call_answered(struct call *c, uint64_t now_ms, const struct wire_reply *rep
         c->kind->answered(c, now_ms, reply);
         return;
     }
-    if (is_behind(c, reply)) {
+    if (call_is_behind(c, reply)) {
+        nearby_note_overtaken(e, now_ms);
         call_retry(c, now_ms);
         return;
     }

@@ -120,8 +120,8 @@ void group_destroy_sessions(struct engine *entry_engine)
 void group_free(struct engine *entry_engine)
 {
     struct group *g = entry_engine->group;
-    while (entry_engine->subengines_count > 0) {
-        engine_free(entry_engine->subengines[--entry_engine->subengines_count]);
+    while (g->others_count > 0) {
+        engine_free(g->others[--g->others_count]);
     }
     assert(g->name_fifos.count == 0);
     timers_forget(&entry_engine->timers, &g->timer);
@@ -164,7 +164,7 @@ static const char *add_subengine(struct group *g, const struct group_cell *cell)
     static_assert((int)GROUP_NAME_MAX < (int)ENGINE_CELL_MAX, "an engine holds the name");
     struct engine *entry_engine = g->entry_engine, *e = NULL;
     char endpoints[GROUP_ENDPOINTS_MAX + 1];
-    if (entry_engine->subengines_count == ENGINE_SUBENGINES_MAX) {
+    if (g->others_count == ENGINE_OTHER_CELLS_MAX) {
         return "this client has used too many cells of the group; create a new client";
     }
     copy_endpoints(cell, endpoints);
@@ -179,15 +179,16 @@ static const char *add_subengine(struct group *g, const struct group_cell *cell)
                                        "correct them with lockctl group"
                                      : "out of memory";
     }
-    engine_set_credential(e, entry_engine->link.credential);
+    engine_add_subengine(entry_engine, e);
     memcpy(e->cell, cell->name.data, cell->name.size);
-    e->entry_engine = entry_engine;
     e->group = g;
+    /* An assumption until the cell answers, which its voters may never do at a far site. */
+    e->nearby.cell_has_read_replica = entry_engine->nearby.cell_has_read_replica;
     e->in_group.must_confirm = g->rerouted;
     e->in_group.endpoints_hash = group_hash(cell->endpoints);
     endpoints_disown(&e->endpoints);
-    entry_engine->subengines[entry_engine->subengines_count++] = e;
-    e->in_group.index = entry_engine->subengines_count;
+    g->others[g->others_count++] = e;
+    e->in_group.index = g->others_count;
     return NULL;
 }
 

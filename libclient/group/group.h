@@ -56,6 +56,9 @@ const struct group_map *group_map_of(const struct engine *e);
  * read ends, group_reroute() routes the calls that were waiting for it. */
 bool group_awaits_map(const struct engine *e);
 
+/* Returns whether the call is the client's own read of the group's map. */
+bool group_reads_map(const struct call *c);
+
 /* Records that the cell of engine `e` has reported this epoch (version) of the group's map.
  * Schedules a read of that map if it is newer than the client's. */
 void group_note_epoch(struct engine *e, uint64_t epoch);

@@ -15,7 +15,7 @@ enum {
     GROUP_HINTS = 4096,
 };
 
-static_assert(ENGINE_SUBENGINES_MAX < 64, "a mask of cells has a bit for each engine");
+static_assert(ENGINE_OTHER_CELLS_MAX < 64, "a mask of cells has a bit for each engine");
 
 /* A routing hint: the cell that stores a top-level name, as learned from a `moved` redirect or from
  * tracking where a lock is held.  A hint takes precedence over the group's map. */
@@ -56,6 +56,8 @@ struct unapplied {
  * queues) for each cell of the group that it uses. */
 struct group {
     struct engine *entry_engine;
+    struct engine *others[ENGINE_OTHER_CELLS_MAX]; /* The engines of the other cells; owned. */
+    uint32_t others_count;
     /* group_update() is running; guards against reentry. */
     bool updating;
     bool changed; /* group_update() must make another pass over all engines. */
@@ -101,12 +103,12 @@ struct group {
  * engine that the program created; the engines for the group's other cells follow. */
 static inline struct engine *group_engine_at(const struct group *g, uint32_t index)
 {
-    return index == 0 ? g->entry_engine : g->entry_engine->subengines[index - 1];
+    return index == 0 ? g->entry_engine : g->others[index - 1];
 }
 
 static inline uint32_t group_engines_count(const struct group *g)
 {
-    return 1 + g->entry_engine->subengines_count;
+    return 1 + g->others_count;
 }
 
 /* Returns the bit that represents the engine's cell in a mask of cells. */

@@ -177,6 +177,11 @@ static struct engine *choose_source(struct group *g)
     return e != NULL ? e : g->entry_engine;
 }
 
+bool group_reads_map(const struct call *c)
+{
+    return c->kind == &map_read;
+}
+
 static bool wants_read(const struct group *g)
 {
     return g->refresh_due && g->read == NULL && !g->entry_engine->closed;
