@@ -43,7 +43,8 @@ if python_with_pytest.found() and is_variable('python_native')
                   python_with_pytest.full_path(), '-B',
                   '-m', 'pytest', '-p', 'no:terminalreporter', '-p', 'no:cacheprovider',
                   '--capture=no', files('test_' + name + '.py')],
-           depends: [lockd_exe, lockctl_exe, lockd_previous_exe, python_native],
+           depends: [lockd_exe, lockctl_exe, lockd_previous_exe, lockd_before_ephemeral_exe,
+                     python_native],
            env: python_env, suite: suites, protocol: 'tap', timeout: 0)
     endif
   endforeach

@@ -45,7 +45,7 @@ def test_refused_acquire_leaves_no_directories(cell):
 
 def test_older_cell_has_only_permanent_locks(monkeypatch):
     with Cell(1) as cell:
-        cell.start(binary=PREVIOUS)
+        cell.start(binary=PREVIOUS.with_name("lockd-before-ephemeral"))
         for name, value in cell.identity().items():
             monkeypatch.setenv(name, value)
         with lockd.connect(cell.endpoints) as client:

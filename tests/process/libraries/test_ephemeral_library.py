@@ -53,10 +53,10 @@ def _():
             assert copies.read("node.get", name="/ls/local/acl/teams/a/b")["content"] == ""
 
 
-@case("a cell of the previous level refuses the options, and creates nothing")
+@case("a cell below level 10 refuses the options, and creates nothing")
 def _():
     with Cell(1) as cell:
-        cell.start(binary=PROCESS / "lockd-previous")
+        cell.start(binary=PROCESS / "lockd-before-ephemeral")
         play(cell.endpoints, "unsupported", "old")
 
 

@@ -14,12 +14,12 @@ LEVEL_EPHEMERAL = 10
 
 
 def wait_for_level(cell: Cell, level: int) -> None:
-    wait_for(f"level {level}", lambda: cell.master().status()["level"] == level, 20)
+    wait_for(f"level {level}", lambda: cell.master().status()["level"] >= level, 20)
 
 
 def start(group: Group) -> None:
-    """Forms the group with the previous build in the cell west."""
-    group["west"].start(binary=PREVIOUS)
+    """Forms the group with an older build in the cell west."""
+    group["west"].start(binary=PREVIOUS.with_name("lockd-before-ephemeral"))
     wait_for_level(group["west"], LEVEL_EPHEMERAL - 1)
     group.form()
     wait_for_level(group.root, LEVEL_EPHEMERAL)
