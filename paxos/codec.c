@@ -131,6 +131,9 @@ bool paxos_value_decode(struct reader *r, struct paxos_value *ret_value)
 
 /* ------------------------------------------------------------------ members */
 
+/* The kinds of members.  Only lists of PAXOS_LEVEL_FORWARDING or higher have a READ_REPLICA. */
+enum { VOTER = 0, LEARNER = 1, READ_REPLICA = 2 };
+
 void paxos_members_encode(const struct paxos_members *members, struct writer *w)
 {
     assert(members->count <= PAXOS_MEMBERS_MAX);
@@ -148,7 +151,7 @@ void paxos_members_encode(const struct paxos_members *members, struct writer *w)
         const size_t size = (size_t)(end - (const uint8_t *)member->address);
         write_u16(w, member->id);
         write_u64(w, member->identity);
-        write_u8(w, member->learner ? 1 : 0);
+        write_u8(w, member->read_replica ? READ_REPLICA : member->learner ? LEARNER : VOTER);
         write_u8(w, (uint8_t)size);
         write_raw(w, member->address, size);
     }
@@ -158,7 +161,9 @@ static void read_member(struct reader *r, struct paxos_member *member)
 {
     member->id = read_u16(r);
     member->identity = read_u64(r);
-    member->learner = read_u8(r) == 1;
+    const uint8_t kind = read_u8(r);
+    member->read_replica = kind == READ_REPLICA;
+    member->learner = kind == LEARNER || kind == READ_REPLICA;
     const uint8_t size = read_u8(r);
     const uint8_t *address = read_raw(r, size);
     if (address == NULL || size >= PAXOS_ADDRESS_MAX || memchr(address, 0, size) != NULL ||

@@ -12,6 +12,7 @@
  * - If the digests differ and none has a majority, the correct state is unknown.  All
  *   replicas that have answered stop, and an operator must decide.
  * - A replica that doesn't answer is left out.
+ * - A read replica has no part in the judgement.  It only compares its digest with the majority's.
  *
  * A differing replica stops instead of repairing its state in place, because a repair comes too
  * late for clients that were already answered from that state.
@@ -42,7 +43,7 @@ static void stop_diverged(struct paxos *p, bool has_majority, uint64_t majority)
 }
 
 /* Returns the members, this replica included, that have reported a digest for the newest check.
- * If `digest` is not NULL, returns only those with this digest. */
+ * If `digest` is not NULL, returns only those with this digest.  Leaves out read replicas. */
 static uint32_t answered(const struct paxos *p, const uint64_t *digest)
 {
     uint32_t set = 0;
@@ -54,7 +55,7 @@ static uint32_t answered(const struct paxos *p, const uint64_t *digest)
             set |= bit(i);
         }
     }
-    return set;
+    return set & ~p->read_replicas;
 }
 
 /* Master: compares the digests reported so far. */
@@ -74,7 +75,7 @@ static void judge(struct paxos *p)
     }
     const bool waited =
         p->now_ms >= c->since_ms + PATIENCE_HEARTBEATS * (uint64_t)p->config.heartbeat_ms;
-    const bool complete = (responsive_members(p) & ~all) == 0;
+    const bool complete = (responsive_members(p) & ~p->read_replicas & ~all) == 0;
     const bool same = answered(p, &c->digest) == all;
     if (c->has_majority && c->majority != c->digest) {
         stop_diverged(p, /* has_majority= */ true, c->majority);

@@ -13,6 +13,7 @@
  *     disk.c        write times; a master with a slow disk hands over
  *     staleness.c       how current the chosen prefix is
  *     learner.c     learning and fetching chosen entries
+ *     stream.c      sending chosen entries to a distant read replica
  *     probe.c       finding chosen entries while there is no master
  *     snapshot.c    fetching the state, when no log has the missing entries
  *     compare.c     comparing the states of all replicas
@@ -69,6 +70,15 @@ struct log_slot {
     uint64_t sent_ms;         /* When its Accept was last sent. */
 };
 
+/* Chosen entries that the master sends to a read replica without being asked; see stream.c. */
+struct stream {
+    paxos_slot asked;    /* The slot of the replica's last FETCH. */
+    paxos_slot next;     /* The first slot that wasn't sent yet. */
+    uint64_t begun_ms;
+    uint64_t send_at_ms; /* When to send the next message; 0: none is planned. */
+    uint64_t until_ms;   /* The stream stops then, unless another FETCH arrives. */
+};
+
 /* What this replica knows about a member.  Its own element is used for a few fields. */
 struct peer {
     uint64_t incarnation;       /* The highest one seen. */
@@ -109,6 +119,7 @@ struct peer {
                             * has its state. */
     paxos_slot check_slot; /* The newest PAXOS_CHECK that it reported. */
     uint64_t check_digest; /* Of its state after `check_slot`. */
+    struct stream stream;
 };
 
 /* This replica's writes since `since_ms`; see disk.c. */
@@ -221,6 +232,7 @@ struct paxos {
     enum paxos_role role;
     uint32_t self;                /* This replica's index among the members. */
     uint32_t voting;              /* The members that have a vote, a bit for each index. */
+    uint32_t read_replicas;       /* The read replicas, likewise. */
     bool stateless;               /* Chosen entries can't be applied until a
                                    * snapshot has come. */
     struct paxos_ballot ballot;   /* That of this replica's attempt or mastership. */
@@ -519,6 +531,7 @@ enum paxos_drop on_reject(struct paxos *p, const struct paxos_message *m);
 void become_master(struct paxos *p);
 void master_propose_first(struct paxos *p);
 void master_resend(struct paxos *p);
+void master_resend_to(struct paxos *p, uint32_t peer); /* The Accepts of all open slots. */
 void count_own_votes(struct paxos *p);
 enum paxos_drop on_vote(struct paxos *p, const struct paxos_message *m);
 
@@ -566,6 +579,16 @@ paxos_slot known_durable(const struct paxos *p);
 enum paxos_drop on_fetch(struct paxos *p, const struct paxos_message *m);
 enum paxos_drop on_chosen(struct paxos *p, const struct paxos_message *m);
 enum paxos_drop on_log_read(struct paxos *p, const struct paxos_log_read *answer);
+
+/* Sends one message of chosen entries, at once or when the caller has read them. */
+enum paxos_drop send_chosen_from(struct paxos *p, uint32_t peer, paxos_slot slot);
+
+/* ------------------------------------------------------------------- stream */
+/* Call for each FETCH.  True: a stream has already sent the slot, so the FETCH needs no answer. */
+bool stream_covers(struct paxos *p, uint32_t peer, paxos_slot slot);
+void stream_sent(struct paxos *p, uint32_t peer, const struct paxos_entry *entries, uint32_t count);
+uint64_t stream_wake(const struct paxos *p);
+void stream_tick(struct paxos *p);
 
 /* -------------------------------------------------------------------- probe */
 void postpone_probe(struct paxos *p);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * invariants.c -- what holds for every replica between two calls: P1 to P12.
+ * invariants.c -- what holds for every replica between two calls: P1 to P13.
  */
 #include "paxos/internal.h"
 
@@ -79,4 +79,7 @@ void paxos_check(const struct paxos *p)
     if (p->ready.end != PAXOS_END_NONE) {
         assert(p->role == PAXOS_FOLLOWER && p->waiting_count == 0 && p->retiring);
     }
+
+    /* P13  A read replica counts in no quorum. */
+    assert(((p->voting | p->tie_breaker) & p->read_replicas) == 0);
 }

@@ -191,30 +191,25 @@ static void send_chosen(struct paxos *p, uint32_t peer, const struct paxos_entry
     m.entries = entries;
     m.entries_count = count;
     send_at_once(p, &m);
+    stream_sent(p, peer, entries, count);
 }
 
-static enum paxos_drop answer_fetch(struct paxos *p, const struct paxos_message *m)
+enum paxos_drop send_chosen_from(struct paxos *p, uint32_t peer, paxos_slot slot)
 {
-    const uint32_t peer = member_index(p, m->from);
-    if (m->slot == 0) {
-        return PAXOS_DROP_NONE; /* A report of what is on the sender's disk; see retired.c. */
-    }
-    if (m->slot > p->chosen) {
-        return PAXOS_DROP_OUT_OF_WINDOW;
-    }
-    if (log_get(p, m->slot) == NULL) {
+    if (log_get(p, slot) == NULL) {
         if (p->peer[peer].read_wanted || p->ready.reads_count == PAXOS_MEMBERS_MAX) {
             return PAXOS_DROP_DUPLICATE;
         }
+        const paxos_id id = p->hard.members.member[peer].id;
         p->peer[peer].read_wanted = true;
         p->reads[p->ready.reads_count++] =
-            (struct paxos_wanted){.peer = m->from, .slot = m->slot, .last = p->chosen};
+            (struct paxos_wanted){.peer = id, .slot = slot, .last = p->chosen};
         return PAXOS_DROP_NONE;
     }
     uint32_t count = 0;
     size_t bytes = 0;
-    while (count < PAXOS_MESSAGE_ENTRIES && m->slot + count <= p->chosen) {
-        const struct log_slot *at = log_get(p, m->slot + count);
+    while (count < PAXOS_MESSAGE_ENTRIES && slot + count <= p->chosen) {
+        const struct log_slot *at = log_get(p, slot + count);
         assert(has_vote(at));
         bytes += at->vote.value.data.size;
         if (count > 0 && bytes > PAXOS_MESSAGE_BYTES) {
@@ -227,10 +222,23 @@ static enum paxos_drop answer_fetch(struct paxos *p, const struct paxos_message 
         return PAXOS_DROP_NO_ROOM;
     }
     for (uint32_t i = 0; i < count; i++) {
-        entries[i] = log_at(p, m->slot + i)->vote;
+        entries[i] = log_at(p, slot + i)->vote;
     }
     send_chosen(p, peer, entries, count);
     return PAXOS_DROP_NONE;
+}
+
+static enum paxos_drop answer_fetch(struct paxos *p, const struct paxos_message *m)
+{
+    const uint32_t peer = member_index(p, m->from);
+    if (m->slot == 0) {
+        return PAXOS_DROP_NONE; /* A report of what is on the sender's disk; see retired.c. */
+    }
+    if (m->slot > p->chosen) {
+        return PAXOS_DROP_OUT_OF_WINDOW;
+    }
+    return stream_covers(p, peer, m->slot) ? PAXOS_DROP_DUPLICATE
+                                           : send_chosen_from(p, peer, m->slot);
 }
 
 /* The probe comes last: it may teach this replica that the sender is no longer a member. */

@@ -217,6 +217,18 @@ void master_resend(struct paxos *p)
     }
 }
 
+void master_resend_to(struct paxos *p, uint32_t peer)
+{
+    for (paxos_slot slot = p->chosen + 1; slot <= p->last; slot++) {
+        const struct log_slot *at = log_get(p, slot);
+        struct paxos_entry *entry = is_proposed(p, at) ? entries_take(p, 1) : NULL;
+        if (entry != NULL) {
+            *entry = at->vote;
+            send_accept(p, peer, entry);
+        }
+    }
+}
+
 enum paxos_rc paxos_propose(struct paxos *p, uint64_t now_ms, uint64_t wall_ms,
                             struct bytes data, paxos_slot *ret_slot)
 {

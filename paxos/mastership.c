@@ -52,6 +52,7 @@ void mastership_start(struct paxos *p)
         p->peer[i].durable = 0;
         p->peer[i].voted = 0;
         p->peer[i].reach = 0;
+        p->peer[i].stream = (struct stream){0};
     }
 }
 
@@ -321,6 +322,9 @@ enum paxos_rc paxos_transfer(struct paxos *p, uint64_t now_ms, paxos_id successo
     }
     if (to == p->self) {
         return PAXOS_OK;
+    }
+    if ((p->read_replicas & bit(to)) != 0) {
+        return PAXOS_IS_READ_REPLICA;
     }
     if (!can_take_over(p, to) || !has_caught_up(p, to)) {
         return PAXOS_NO_SUCCESSOR;

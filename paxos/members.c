@@ -29,6 +29,9 @@
  * learner that stops answering could cost the cell its majority.  So could one whose memory is
  * too small for the state.
  *
+ * A *read replica* is a learner that gets no vote and breaks no tie.  Promoting it makes it an
+ * ordinary learner, which leaves the voters as they were.
+ *
  * While a member joins or leaves, a cell may have an even number of voters and one learner.  If
  * half of the voters fail then, the learner is the *tie-breaker*: a candidate may count its
  * promise and its votes.  Such a master never serves.  It carries values forward, gives the
@@ -120,6 +123,7 @@ uint32_t find_tie_breaker(const struct paxos *p)
         const struct paxos_member *member = &p->hard.members.member[i];
         learners |= member->learner && member->identity != 0 ? bit(i) : 0;
     }
+    learners &= ~p->read_replicas;
     const bool breaks_tie = __builtin_popcount(learners) == 1 &&
                             __builtin_popcount(p->voting) % 2 == 0 &&
                             p->hard.members.level >= PAXOS_LEVEL_TWOPHASE;
@@ -196,6 +200,10 @@ void members_set(struct paxos *p, const struct paxos_members *members)
     p->self = index_of(members, p->config.self);
     assert(p->self != NO_PEER);
     p->voting = voting_in(p, members);
+    p->read_replicas = 0;
+    for (uint32_t i = 0; i < members->count; i++) {
+        p->read_replicas |= members->member[i].read_replica ? bit(i) : 0;
+    }
     p->tie_breaker = 0;
 }
 
@@ -357,7 +365,7 @@ bool has_caught_up(const struct paxos *p, uint32_t i)
 /* Begins to give a vote to a learner that has caught up, if there is one. */
 static void promote_learner(struct paxos *p)
 {
-    const uint32_t responsive = responsive_members(p);
+    const uint32_t responsive = responsive_members(p) & ~p->read_replicas;
     for (uint32_t i = 0; i < member_count(p); i++) {
         const struct paxos_member *member = &p->hard.members.member[i];
         if (member->learner && member->identity != 0 && (responsive & bit(i)) != 0 &&
@@ -415,6 +423,10 @@ bool carries_own_removal(const struct paxos *p)
 
 static enum paxos_rc add_member(const struct paxos_change *change, struct paxos_members *next)
 {
+    const bool read_replica = change->type == PAXOS_ADD_READ_REPLICA;
+    if (read_replica && next->level < PAXOS_LEVEL_FORWARDING) {
+        return PAXOS_OLD_LEVEL;
+    }
     if (index_of(next, change->id) != NO_PEER) {
         return PAXOS_IS_MEMBER;
     }
@@ -426,9 +438,19 @@ static enum paxos_rc add_member(const struct paxos_change *change, struct paxos_
     }
     /* The new id is the highest, so the members stay sorted. */
     struct paxos_member *member = &next->member[next->count++];
-    *member = (struct paxos_member){.id = change->id, .learner = true};
+    *member = (struct paxos_member){.id = change->id, .learner = true, .read_replica = read_replica};
     memcpy(member->address, change->address, PAXOS_ADDRESS_MAX);
     next->id_max = change->id;
+    return PAXOS_OK;
+}
+
+static enum paxos_rc promote_member(const struct paxos_change *change, struct paxos_members *next)
+{
+    const uint32_t at = index_of(next, change->id);
+    if (at == NO_PEER || !next->member[at].read_replica) {
+        return at == NO_PEER ? PAXOS_NO_MEMBER : PAXOS_NO_READ_REPLICA;
+    }
+    next->member[at].read_replica = false;
     return PAXOS_OK;
 }
 
@@ -468,9 +490,10 @@ enum paxos_rc paxos_change_members(struct paxos *p, uint64_t now_ms,
     }
     struct paxos_members next = change_draft(p);
     paxos_id leaving = 0;
-    const enum paxos_rc rc = change->type == PAXOS_ADD
-                                 ? add_member(change, &next)
-                                 : remove_member(p, change, &next, &leaving);
+    const enum paxos_rc rc = change->type == PAXOS_PROMOTE ? promote_member(change, &next)
+                             : change->type == PAXOS_REMOVE
+                                 ? remove_member(p, change, &next, &leaving)
+                                 : add_member(change, &next);
     if (rc == PAXOS_OK) {
         change_begin(p, &next);
         p->change.leaving = leaving;

@@ -277,6 +277,7 @@ static void on_tick(struct paxos *p)
     mastership_tick(p);
     election_tick(p);
     learner_tick(p);
+    stream_tick(p);
     probe_tick(p);
     snapshot_tick(p);
 }
@@ -335,6 +336,7 @@ static uint64_t master_wake(const struct paxos *p)
     uint64_t wake = min_of(p->heartbeat_at_ms, p->contact_ms + p->config.lease_ms + 1);
     wake = min_of(wake, p->upkeep_at_ms);
     wake = min_of(wake, wanted_round_ms(p));
+    wake = min_of(wake, stream_wake(p));
     if (p->releasing) {
         wake = min_of(wake, p->last == p->chosen ? p->now_ms : p->release_by_ms);
     }
@@ -498,6 +500,7 @@ void paxos_status(const struct paxos *p, uint64_t now_ms, struct paxos_status *r
                                : 0,
         .disk_ms = slowest_write_ms(p),
         .learner = p->hard.members.member[p->self].learner,
+        .read_replica = p->hard.members.member[p->self].read_replica,
         .stateless = p->stateless,
         .receiving = p->receiving.slot,
         .changing = p->change.wanted,

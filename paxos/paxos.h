@@ -252,7 +252,9 @@ enum paxos_role {
       "majority")                                                                              \
     X(PAXOS_NO_SUCCESSOR, 11, "no other member can take over now")                             \
     X(PAXOS_IS_MASTER, 12, "a master doesn't remove itself; hand the mastership over first")   \
-    X(PAXOS_OLD_LEVEL, 13, "some replicas run an older build; upgrade them first")
+    X(PAXOS_OLD_LEVEL, 13, "some replicas run an older build; upgrade them first")             \
+    X(PAXOS_IS_READ_REPLICA, 14, "a read replica can't be the master; promote it first")       \
+    X(PAXOS_NO_READ_REPLICA, 15, "this member isn't a read replica, so it needs no promotion")
 
 enum paxos_rc {
 #define PAXOS_RC_ENUM(name, value, text) name = (value),
@@ -368,12 +370,14 @@ bool paxos_lease_valid(const struct paxos *p, uint64_t now_ms);
 enum paxos_change_type {
     PAXOS_ADD = 1,    /* A learner.  It is promoted when it has caught up. */
     PAXOS_REMOVE = 2, /* Any member but the master. */
+    PAXOS_ADD_READ_REPLICA = 3, /* Needs PAXOS_LEVEL_FORWARDING. */
+    PAXOS_PROMOTE = 4,          /* Turns a read replica into an ordinary learner. */
 };
 
 struct paxos_change {
     enum paxos_change_type type;
     paxos_id id;
-    char address[PAXOS_ADDRESS_MAX]; /* PAXOS_ADD only. */
+    char address[PAXOS_ADDRESS_MAX]; /* Of a member that is added. */
 };
 
 /* Begins one change of the members.  The master refuses other proposals until the change is
@@ -449,7 +453,8 @@ struct paxos_status {
     uint32_t quorum;
     uint64_t disk_stalled_ms; /* Age of the oldest write not yet durable. */
     uint32_t disk_ms;         /* The slowest recent write. */
-    bool learner;             /* This replica has no vote yet. */
+    bool learner;             /* This replica has no vote. */
+    bool read_replica;        /* It is a learner that gets no vote by catching up. */
     bool stateless;           /* It has no usable state and needs a snapshot. */
     paxos_slot receiving;     /* The slot of the snapshot that is being received; 0: none. */
     bool changing;            /* A change of the members is in progress. */

@@ -24,7 +24,7 @@ typedef uint64_t paxos_slot; /* 1, 2, 3, ...; 0 means "no slot". */
 typedef uint16_t paxos_id;   /* 0: none.  The id of a removed member is never reused. */
 
 enum {
-    PAXOS_MEMBERS_MAX = 8,                /* Voters and learners together. */
+    PAXOS_MEMBERS_MAX = 8,                /* Voters, learners and read replicas together. */
     PAXOS_ADDRESS_MAX = 128,              /* With the terminating NUL. */
     PAXOS_WINDOW = 32,                    /* Slots that may be open at once. */
     PAXOS_RING = 256,                     /* Slots held in memory, with a tail
@@ -110,7 +110,9 @@ struct paxos_member {
     paxos_id id;
     uint64_t identity;               /* 0: not known yet, because the cell is not formed or
                                       * the added replica has not contacted it. */
-    bool learner;                    /* Has no vote yet; promoted when it has caught up. */
+    bool learner;                    /* Has no vote.  It gets one when it has caught up, unless
+                                      * it is a read replica. */
+    bool read_replica;               /* A learner that never counts, not even to break a tie. */
     char address[PAXOS_ADDRESS_MAX]; /* Where peers connect to; opaque here. */
 };
 

@@ -196,6 +196,9 @@ check_never_had_store() {
     elif echo "$answers" | grep -o "{\"id\":$replica,\"peer\":[^}]*" |
         grep -qv '"learner":true'; then
         refuse_second_store "it is a voter"
+    elif echo "$answers" | grep -o "{\"id\":$replica,\"peer\":[^}]*" |
+        grep -q '"heard":true.*"read_replica":true'; then
+        refuse_second_store "it has run as a read replica"
     fi
     refusal=$(echo "$answers" | refusals | first_error)
     [ -z "$refusal" ] || [ -n "$force$backup" ] ||

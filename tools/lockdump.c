@@ -166,8 +166,8 @@ static void print_members(const struct paxos_hard *hard)
            hard->members.settings.firm ? "yes" : "no", hard->members.settings.drift_ppm);
     for (uint32_t i = 0; i < hard->members.count; i++) {
         const struct paxos_member *member = &hard->members.member[i];
-        printf("member %u identity %016" PRIx64 " %s\n", member->id, member->identity,
-               member->address);
+        printf("member %u identity %016" PRIx64 " %s%s\n", member->id, member->identity,
+               member->address, member->read_replica ? " read_replica" : "");
     }
 }
 

@@ -78,7 +78,8 @@ enum operation_trait {
     X(OP_GROUP_RELAY, "group.relay", 0, 0)                                                     \
     X(OP_SESSION_LIST, "session.list", 0, OP_IS_READ | OP_IS_LARGE)                            \
     X(OP_SESSION_END, "session.end", LEASE_CMD_SESSION_END, OP_IS_COMMAND | OP_FREES)          \
-    X(OP_CLIENT_FORWARD, "client.forward", 0, OP_IS_ADMIN)
+    X(OP_CLIENT_FORWARD, "client.forward", 0, OP_IS_ADMIN)                                     \
+    X(OP_MEMBER_PROMOTE, "member.promote", 0, OP_IS_ADMIN)
 
 enum operation {
     OP_NONE,

@@ -66,7 +66,8 @@ enum {
           "The answering replica has received a message from this one, or is this one.") \
     FIELD(NUMBER, heard_ms_ago, "heard_ms_ago", LENIENT, \
           "The age of the last message from this replica.", WIRE_WITH(heard)) \
-    FIELD(BOOL, learner, "learner", OPTIONAL, "The replica has no vote yet.") \
+    FIELD(BOOL, learner, "learner", OPTIONAL, \
+          "The replica has no vote: it is catching up, or is a read replica.") \
     FIELD(BOOL, read_replica, "read_replica", OPTIONAL, \
           "The replica is a read replica: it has no vote, and gets none unless it is promoted.") \
     FIELD(NUMBER, durable_slot, "durable_slot", OPTIONAL, \

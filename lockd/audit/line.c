@@ -193,7 +193,10 @@ void audit_print_details(struct wire_buffer *b, const char *cell,
     } else if (request->method == OP_MEMBER_ADD) {
         PUT_NUMBER(b, "member", request->replica);
         PUT_STRING(b, "address", request->address);
-    } else if (request->method == OP_MEMBER_REMOVE) {
+        if (request->read_replica) {
+            WIRE_PUT(b, ",\"read_replica\":true");
+        }
+    } else if (request->method == OP_MEMBER_REMOVE || request->method == OP_MEMBER_PROMOTE) {
         PUT_NUMBER(b, "member", request->replica);
     } else if (request->method == OP_CELL_TRANSFER && request->replica != 0) {
         PUT_NUMBER(b, "to", request->replica);

@@ -160,6 +160,7 @@ static void keep_only_member(struct paxos_members *members, paxos_id replica, ui
     }
     members->member[0].identity = identity;
     members->member[0].learner = false;
+    members->member[0].read_replica = false;
     members->number = 1;
     members->count = 1;
 }

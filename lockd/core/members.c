@@ -42,7 +42,10 @@ static enum paxos_rc change_members(struct service *s, const struct service_requ
                                     uint64_t *ret_number)
 {
     struct paxos_change change = {
-        .type = request->op == OP_MEMBER_ADD ? PAXOS_ADD : PAXOS_REMOVE,
+        .type = request->op == OP_MEMBER_REMOVE    ? PAXOS_REMOVE
+                : request->op == OP_MEMBER_PROMOTE ? PAXOS_PROMOTE
+                : request->read_replica            ? PAXOS_ADD_READ_REPLICA
+                                                   : PAXOS_ADD,
         .id = request->replica,
     };
     assert(request->address.size < PAXOS_ADDRESS_MAX);

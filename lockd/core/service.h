@@ -219,7 +219,8 @@ struct service_request {
     uint32_t skip;                       /* LOCK_LIST with a name: claims to skip. */
     const struct service_watch *watches; /* WATCH_ADD; at most SERVICE_WATCHES_PAGE. */
     uint32_t watches_count;
-    paxos_id replica;                /* MEMBER_ADD, MEMBER_REMOVE, TRANSFER. */
+    paxos_id replica;                /* MEMBER_*, TRANSFER. */
+    bool read_replica;               /* MEMBER_ADD. */
     struct bytes address;            /* MEMBER_ADD: where peers connect to the replica. */
     uint64_t history_bytes;          /* CONFIGURE: the new size of history. */
     bool sets_quota;                 /* CONFIGURE: set this quota instead, of the directory
@@ -444,7 +445,7 @@ struct service_reply {
     const struct service_lock *locks;    /* LOCK_LIST: at most LEASE_LIST_MAX claims in all. */
     uint32_t locks_count;
     enum paxos_rc members_rc;         /* With SERVICE_NOT_POSSIBLE: the reason. */
-    uint64_t members_number;          /* MEMBER_ADD, MEMBER_REMOVE: the number of the
+    uint64_t members_number;          /* MEMBER_*: the number of the
                                        * configuration now in force. */
     const struct paxos_part *part;    /* BACKUP; NULL: a report of a good backup is accepted. */
     uint64_t next_cursor;             /* LOCK_LIST with `more`: `page_cursor` for the next

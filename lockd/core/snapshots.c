@@ -54,6 +54,7 @@ struct log_tail {
     uint64_t bytes;       /* Size of the log since the newest mark. */
     paxos_slot hold_from; /* Entries above this slot are retained until `hold_until_ms`. */
     uint64_t hold_until_ms;
+    uint64_t hold_from_until_ms; /* A later snapshot may move `hold_from` from then on. */
 };
 
 struct snapshots {
@@ -92,11 +93,13 @@ paxos_slot tail_trim(const struct service *s, paxos_slot durable_everywhere)
     return s->now_ms < tail->hold_until_ms && trim > tail->hold_from ? tail->hold_from : trim;
 }
 
+/* A replica that fetches one snapshot after another must not hold the first one's log forever. */
 static void hold_log(struct service *s, paxos_slot from)
 {
     struct log_tail *tail = &s->snapshots->tail;
-    if (s->now_ms >= tail->hold_until_ms || from < tail->hold_from) {
+    if (s->now_ms >= tail->hold_from_until_ms || from <= tail->hold_from) {
         tail->hold_from = from;
+        tail->hold_from_until_ms = s->now_ms + TAIL_HOLD_MS;
     }
     tail->hold_until_ms = s->now_ms + TAIL_HOLD_MS;
 }

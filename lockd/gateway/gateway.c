@@ -371,6 +371,7 @@ static void put_done(struct gateway *g, const struct service_reply *in,
         break;
     case OP_MEMBER_ADD:
     case OP_MEMBER_REMOVE:
+    case OP_MEMBER_PROMOTE:
         reply->members_number = in->members_number;
         break;
     case OP_CELL_BACKUP:

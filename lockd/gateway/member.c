@@ -23,6 +23,7 @@ void gateway_take_member(const struct wire_request *in, struct service_request *
 {
     assert(in->replica <= WIRE_REPLICA_MAX && in->at.size <= PAXOS_CURSOR_MAX);
     out->replica = (paxos_id)in->replica;
+    out->read_replica = in->read_replica;
     out->history_bytes = in->history_bytes;
     out->sets_quota = in->sets_quota;
     out->owner = gateway_bytes(in->principal);

@@ -55,6 +55,7 @@ static struct wire_member member_of(const struct gateway *g,
         .peer = gateway_text(member->address),
         .client = address_of(g, member->id, principal),
         .learner = member->learner,
+        .read_replica = member->read_replica,
     };
     unsigned shortages = 0;
     const struct paxos_peer_status *peer = find_peer(&status->paxos, member->id);

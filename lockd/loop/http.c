@@ -71,7 +71,8 @@ static void answer_ready(const struct loop *l, bool verbose, struct http_answer 
         {"master", is_in_contact(&status),
          "this replica has no contact with a master, so it can't serve; `lockctl health` says "
          "why"},
-        {"vote", !status.paxos.learner, "this replica has no vote yet"},
+        {"vote", !status.paxos.learner || status.paxos.read_replica,
+         "this replica has no vote yet"},
         {"running", !l->stopping, "this replica is stopping"},
     };
     answer_checks(checks, sizeof checks / sizeof checks[0], verbose, answer);

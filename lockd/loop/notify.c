@@ -26,9 +26,10 @@ static void describe_role(const struct loop *l, char *text, size_t size)
         snprintf(text, size, "becoming master");
     } else if (paxos->master != 0) {
         snprintf(text, size, "%s replica %u",
-                 paxos->stateless ? "fetching the state, following"
-                 : paxos->learner ? "no vote yet, following"
-                                  : "following",
+                 paxos->stateless      ? "fetching the state, following"
+                 : paxos->read_replica ? "read replica, following"
+                 : paxos->learner      ? "no vote yet, following"
+                                       : "following",
                  paxos->master);
     } else {
         snprintf(text, size, "no master known");

@@ -44,13 +44,19 @@ static void histogram(struct scrape *s, const char *name, const struct histogram
 static void put_members(struct scrape *s)
 {
     const struct paxos_members *members = s->status->paxos.members;
-    unsigned learners = 0;
+    unsigned voters = 0, read_replicas = 0;
     for (uint32_t i = 0; i < members->count; i++) {
-        learners += members->member[i].learner;
+        voters += !members->member[i].learner;
+        read_replicas += members->member[i].read_replica;
     }
-    gauge(s, "lockd_voters", members->count - learners, "Replicas that vote.");
-    gauge(s, "lockd_learners", learners, "Replicas that are catching up and have no vote yet.");
-    gauge(s, "lockd_failures_survivable_max", members->count > 0 ? (members->count - 1) / 2 : 0,
+    const unsigned size = members->count - read_replicas;
+    gauge(s, "lockd_voters", voters, "Replicas that vote.");
+    gauge(s, "lockd_learners", size - voters,
+          "Replicas that are catching up and have no vote yet.");
+    gauge(s, "lockd_read_replicas", read_replicas, "Read replicas, which never vote.");
+    gauge(s, "lockd_read_replica", s->status->paxos.read_replica,
+          "1 if this replica is a read replica.");
+    gauge(s, "lockd_failures_survivable_max", size > 0 ? (size - 1) / 2 : 0,
           "How many replicas may fail if all are healthy.");
     if (s->is_master) {
         gauge(s, "lockd_failures_survivable", (double)s->status->report.survives,

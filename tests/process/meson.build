@@ -42,6 +42,7 @@ slow_process_tests = [
   'lockctl_acl', 'grants', 'fencing', 'disk', 'archives', 'install', 'read_levels', 'limits', 'handover',
   'slips', 'overload', 'pause', 'notify', 'top', 'old_copy', 'listings', 'backup_levels',
   'backups', 'setup_drills', 'lockctl_users', 'lockcheck', 'monitoring', 'released_twophase', 'diagnoses',
+  'read_replicas',
   'mixed_group', 'forward', 'forward_identity',
 ]
 process_tests = slow_process_tests + [

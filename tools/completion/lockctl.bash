@@ -129,7 +129,8 @@ _lockctl_offer_operand() {
         settings) _lockctl_offer history= ;;
         sessions\ *) ;;
         'cert revoke'*) _filedir ;;
-        'member remove' | 'member replace' | transfer) _lockctl_offer_members "${@:2}" ;;
+        'member promote' | 'member remove' | 'member replace' | transfer)
+            _lockctl_offer_members "${@:2}" ;;
         'group move' | 'group pin' | 'group show') _lockctl_offer_tops "${@:2}" ;;
         'group remove'*) _lockctl_offer_cells "${@:2}" ;;
         'group move '* | 'group pin '*)

@@ -113,8 +113,8 @@ const char *health_word(enum health_verdict verdict)
 bool health_is_silent(const struct wire_status *master, const struct wire_member *m)
 {
     /* If the cell is weak, name every member that `survives` leaves out. */
-    const uint64_t silent_ms =
-        master->survives < health_allowed_failures(master) ? NOT_COUNTED_MS : SILENT_MS;
+    const bool missed = !m->read_replica && master->survives < health_allowed_failures(master);
+    const uint64_t silent_ms = missed ? NOT_COUNTED_MS : SILENT_MS;
     return !m->heard || m->heard_ms_ago >= silent_ms;
 }
 
@@ -133,6 +133,14 @@ static void add_contact(struct health *h, const struct wire_member *m, bool answ
                    health_width(m->peer), m->peer.data);
         return;
     }
+    if (!m->heard && m->read_replica) {
+        /* A new master can't tell whether it has ever run. */
+        health_add(h, m->id,
+                   "at %.*s is a read replica, and has no contact with the master" REPAIR REPLACE,
+                   health_width(m->peer), m->peer.data, m->id);
+        note_command(h, REPAIR);
+        return;
+    }
     if (!m->heard && m->learner) {
         health_add(h, m->id, "at %.*s was added and has not connected yet: start it there",
                    health_width(m->peer), m->peer.data);
@@ -145,9 +153,10 @@ static void add_contact(struct health *h, const struct wire_member *m, bool answ
             health_width(m->peer), m->peer.data, m->id);
     } else {
         health_add(h, m->id,
-                   "at %.*s is down or cut off: its last message to the master was %.1f s "
+                   "at %.*s%s is down or cut off: its last message to the master was %.1f s "
                    "ago" REPAIR REPLACE,
-                   health_width(m->peer), m->peer.data, (double)m->heard_ms_ago / 1000, m->id);
+                   health_width(m->peer), m->peer.data, m->read_replica ? ", a read replica," : "",
+                   (double)m->heard_ms_ago / 1000, m->id);
     }
     note_command(h, REPAIR);
 }
@@ -173,7 +182,7 @@ static bool has_answered(const struct wire_status *master, const struct wire_mem
 
 void health_add_progress(struct health *h, const struct wire_member *m)
 {
-    if (m->learner && m->heard) {
+    if (m->learner && !m->read_replica && m->heard) {
         health_add(h, m->id, "is catching up, %" PRIu64 " slots behind, and isn't a voter yet",
                    m->behind);
     } else if (m->behind >= BEHIND_SLOTS) {
@@ -188,7 +197,7 @@ void health_add_progress(struct health *h, const struct wire_member *m)
     }
     if (m->low_memory) {
         health_add(h, m->id, "%s",
-                   m->learner
+                   m->learner && !m->read_replica
                        ? "has little memory left, and won't become a voter: give it more"
                        : "has little memory left: give it more, or delete what isn't needed");
     }
@@ -218,9 +227,19 @@ static uint64_t closed_s(const struct wire_status *master)
     return (master->closed_ms + 999) / 1000;
 }
 
+uint64_t health_count_read_replicas(const struct wire_status *master)
+{
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < master->members_count; i++) {
+        count += master->members[i].read_replica;
+    }
+    return count;
+}
+
 uint64_t health_allowed_failures(const struct wire_status *master)
 {
-    return master->members_count > 0 ? (master->members_count - 1) / 2 : 0;
+    const uint64_t size = master->members_count - health_count_read_replicas(master);
+    return size > 0 ? (size - 1) / 2 : 0;
 }
 
 uint64_t health_count_voters(const struct wire_status *master)
@@ -339,12 +358,18 @@ void health_judge_cell(struct health *h, const struct wire_status *master,
         snprintf(closed, sizeof closed, "no lock is granted for another %" PRIu64 " s; ",
                  closed_s(master));
     }
+    const uint64_t read_replicas = health_count_read_replicas(master);
+    char besides[48] = "";
+    if (read_replicas > 0) {
+        snprintf(besides, sizeof besides, "; %" PRIu64 " read replica%s", read_replicas,
+                 read_replicas == 1 ? "" : "s");
+    }
     health_begin(h, healthy ? HEALTH_HEALTHY : HEALTH_WEAK,
                  "%s%s%" PRIu64 " voter%s, survives %" PRIu64 " more failure%s of the %" PRIu64
-                 " that its size allows",
+                 " that its size allows%s",
                  closed, refuses_growth ? "writes that need space are refused; " : "", voters,
                  voters == 1 ? "" : "s", master->survives, master->survives == 1 ? "" : "s",
-                 allowed);
+                 allowed, besides);
     add_group(h, master);
     add_reservation(h, master);
     add_cell(h, master, answers, count);

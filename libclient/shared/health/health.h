@@ -91,10 +91,11 @@ static inline bool health_is_withheld(const struct wire_status *status)
 }
 
 /* How many failures the cell's size allows.  Learners count, too: they will get a vote, and
- * until then the cell is weaker than intended. */
+ * until then the cell is weaker than intended.  Read replicas don't. */
 uint64_t health_allowed_failures(const struct wire_status *master);
 
 uint64_t health_count_voters(const struct wire_status *master);
+uint64_t health_count_read_replicas(const struct wire_status *master);
 
 /* Whether the master has had no contact with a member for long enough to report it as down. */
 bool health_is_silent(const struct wire_status *master, const struct wire_member *m);

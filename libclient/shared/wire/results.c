@@ -385,6 +385,7 @@ const struct wire_table *wire_method_result(enum operation method)
         [OP_CELL_TRANSFER] = &no_members,
         [OP_MEMBER_ADD] = &member_change,
         [OP_MEMBER_REMOVE] = &member_change,
+        [OP_MEMBER_PROMOTE] = &member_change,
         [OP_CLIENT_IDENTIFY] = &client_identify,
         [OP_CLIENT_FORWARD] = &client_forward,
         [OP_GROUP_ORDER] = &group_report,

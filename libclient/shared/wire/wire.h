@@ -229,8 +229,9 @@ struct wire_request {
     const uint64_t *removed_watches;
     uint32_t unwatch_count; /* Elements of `removed_watches`. */
 
-    uint64_t replica;         /* The member to add or remove, or the master's successor. */
+    uint64_t replica;         /* The member to change, or the master's successor. */
     struct wire_text address; /* MEMBER_ADD: "HOST:PORT" for the new member's peers. */
+    bool read_replica;        /* MEMBER_ADD. */
     uint64_t history_bytes;
     /* CELL_CONFIGURE sets the quota of the directory `name` or of `principal`, and not
      * `history_bytes`. */
@@ -432,7 +433,7 @@ struct wire_reply {
     uint64_t next_instance;  /* LOCK_LIST without a name, if `more`: member `next`. */
     bool valid;              /* LOCK_CHECK. */
     bool ending;             /* SESSION_EXPIRED: an operator has ended it.  Printed if true. */
-    uint64_t members_number; /* MEMBER_ADD, MEMBER_REMOVE. */
+    uint64_t members_number; /* MEMBER_ADD, MEMBER_REMOVE, MEMBER_PROMOTE. */
     const struct wire_snapshot_piece *piece; /* CELL_BACKUP; NULL: a backup was reported. */
     /* CLIENT_IDENTIFY: the client's principal, and what determines it: "port", "certificate" or
      * "credential". */

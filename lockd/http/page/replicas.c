@@ -22,7 +22,7 @@ static struct wire_text role_of(const struct wire_status *status, const struct w
         return wire_word("no contact");
     }
     if (m->learner) {
-        return wire_word("no vote yet");
+        return wire_word(m->read_replica ? "read replica" : "no vote yet");
     }
     if (m->id == status->replica) {
         return status->role;

@@ -47,6 +47,7 @@ PARAMETERS = {  # Those before the bar are always sent, the others sometimes.
     "cache.ack": "session number |",
     "member.add": "member address |",
     "member.remove": "member |",
+    "member.promote": "member |",
     "cell.transfer": "| to",
     "cell.backup": "snapshot | max_level",
     "cell.status": "|",

@@ -25,7 +25,8 @@ KINDS = (
     *(f"{how} {what}" for how in ("unknown", "revoked") for what in ("certificate", "credential")),
     "missing certificate", "missing principal", "missing TLS")
 
-FOR_OPERATORS = ("member.add", "member.remove", "cell.transfer", "cell.backup", "cell.configure",
+FOR_OPERATORS = ("member.add", "member.remove", "member.promote",
+                 "cell.transfer", "cell.backup", "cell.configure",
                  "group.order", "group.query", "group.relay", "session.end")
 NEED_NO_RIGHT = ("cell.status", "cell.overview", "client.identify", "session.open", "session.bind",
                  "session.keepalive", "session.close", "cache.begin", "cache.ack", "watch.remove",

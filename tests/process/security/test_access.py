@@ -75,6 +75,7 @@ TABLE = (
 OF_ROOT = (
     ("member.add", {"replica": 9, "address": "127.0.0.1:1"}),
     ("member.remove", {"replica": 3}),
+    ("member.promote", {"replica": 3}),
     ("cell.transfer", {}),
     ("cell.configure", {"history_bytes": 1 << 21}),
     ("cell.backup", {}),

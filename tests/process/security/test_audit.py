@@ -93,6 +93,10 @@ COMMANDS = (
     ("cell.configure", {"principal": "web", "bytes": 5}, "ok", {"owner", "bytes"}),
     ("member.add", {"replica": 2, "address": "127.0.0.1:1"}, "ok", {"member", "address"}),
     ("member.remove", {"replica": 2}, "ok", {"member"}),
+    ("member.add", {"replica": 4, "address": "127.0.0.1:1", "read_replica": True}, "ok",
+     {"member", "address", "read_replica"}),
+    ("member.promote", {"replica": 4}, "ok", {"member"}),
+    ("member.remove", {"replica": 4}, "ok", {"member"}),
     ("cell.transfer", {"to": 3}, "not_possible", {"to"}),
     ("cell.backup", {}, "ok", set()),
     # Refused reads have a line, too.
@@ -111,7 +115,8 @@ READS = (
 THREADS = ({}, {"io_threads": 0})
 # The principals of the methods that USER may not call.
 CALLERS = {"node.set_acl": ADMIN, "cell.configure": "root", "member.add": "root",
-           "member.remove": "root", "cell.transfer": "root", "cell.backup": "root"}
+           "member.remove": "root", "member.promote": "root",
+           "cell.transfer": "root", "cell.backup": "root"}
 ALWAYS = {"time", "replica", "from", "principal", "method", "result"}
 
 

@@ -316,6 +316,7 @@ def requests(marker, session, sequencer):
         "cache.ack": {"session": session, "number": 1},
         "member.add": {"replica": 9, "address": f"{marker.replace('/', '')}:1"},
         "member.remove": {"replica": 1},
+        "member.promote": {"replica": 1},
         "cell.transfer": {},
         "cell.backup": {},
         "cell.status": {},

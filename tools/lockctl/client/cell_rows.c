@@ -13,9 +13,10 @@ struct wire_text cell_row_role(const struct cell_row *row)
     if (!status->stateless && !learner) {
         return status->role;
     }
-    return text_of(status->receiving > 0 ? "receiving"
-                   : status->stateless   ? "stateless"
-                                         : "learner");
+    return text_of(status->receiving > 0       ? "receiving"
+                   : status->stateless         ? "stateless"
+                   : row->member->read_replica ? "reader"
+                                               : "learner");
 }
 
 static void list_endpoint(const struct cell_status *s, const struct cell *cell, size_t i,

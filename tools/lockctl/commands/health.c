@@ -47,6 +47,10 @@ static void print_json(const struct health *health, const struct wire_status *ma
         json_object_set_new(object, "survives", json_integer((json_int_t)master->survives));
         json_object_set_new(object, "allowed",
                             json_integer((json_int_t)health_allowed_failures(master)));
+        if (health_count_read_replicas(master) > 0) {
+            json_object_set_new(object, "read_replicas",
+                                json_integer((json_int_t)health_count_read_replicas(master)));
+        }
     } else {
         /* The verdict is the first problem. */
         json_t *text = json_sprintf("%s: %s", health_word(health->verdict), health->summary);

@@ -13,6 +13,7 @@
 #include <string.h>
 
 enum { ALIVE_MS = 2000 }; /* A member that sends nothing for so long is down or cut off. */
+enum { LEVEL_READ_REPLICAS = 11 }; /* The format level that has them. */
 
 /* ------------------------------------------------------------------ arguments */
 
@@ -59,6 +60,9 @@ static void print_member_json(const struct wire_member *m)
     json_t *object =
         json_pack("{s:I, s:s%, s:b, s:b}", "id", (json_int_t)m->id, "peer", m->peer.data,
                   m->peer.size, "learner", m->learner, "heard", m->heard);
+    if (m->read_replica) {
+        json_object_set_new(object, "read_replica", json_true());
+    }
     if (m->client.size > 0) {
         json_object_set_new(object, "client", json_stringn(m->client.data, m->client.size));
     }
@@ -84,7 +88,8 @@ static void print_member(const struct wire_member *m)
         snprintf(heard, sizeof heard, "%.1f", (double)m->heard_ms_ago / 1000);
     }
     printf("%7" PRIu64 "  %-7s  %-21.*s  %-21.*s  %10s  %7s\n", m->id,
-           m->learner ? "learner" : "voter", width(m->peer), m->peer.data,
+           m->read_replica ? "reader" : m->learner ? "learner" : "voter",
+           width(m->peer), m->peer.data,
            m->client.size > 0 ? width(m->client) : 1, m->client.size > 0 ? m->client.data : "-",
            behind, heard);
 }
@@ -115,7 +120,8 @@ static bool is_added(const struct admin_request *a, const struct wire_request *r
 {
     const struct wire_member *member =
         cell_status_member(a->cell_status.master, request->replica);
-    return member != NULL && text_equals(member->peer, request->address);
+    return member != NULL && text_equals(member->peer, request->address) &&
+           member->read_replica == request->read_replica;
 }
 
 static bool is_removed(const struct admin_request *a, const struct wire_request *request)
@@ -123,10 +129,12 @@ static bool is_removed(const struct admin_request *a, const struct wire_request 
     return cell_status_member(a->cell_status.master, request->replica) == NULL;
 }
 
-static void print_added(const struct lockctl *ctl, uint64_t id, const char *address)
+static void print_added(const struct lockctl *ctl, uint64_t id, const char *address,
+                        bool read_replica)
 {
     if (ctl->output == OUTPUT_JSON) {
-        printf("{\"replica\":%" PRIu64 ",\"member\":true}\n", id);
+        printf("{\"replica\":%" PRIu64 ",\"member\":true%s}\n", id,
+               read_replica ? ",\"read_replica\":true" : "");
         return;
     }
     printf("replica %" PRIu64 " at %s is a member.  If it isn't running yet, run lockd-install\n"
@@ -134,8 +142,10 @@ static void print_added(const struct lockctl *ctl, uint64_t id, const char *addr
            "  lockd init --join --config FILE    # \"replica\": %" PRIu64 ", and the others among "
            "\"peers\"\n"
            "  lockd --config FILE\n\n"
-           "It becomes a voter automatically when it has caught up; see: lockctl health\n",
-           id, address, id);
+           "%s; see: lockctl health\n",
+           id, address, id,
+           read_replica ? "It is a read replica, and gets no vote unless you promote it"
+                        : "It becomes a voter automatically when it has caught up");
 }
 
 /* Does the master receive messages of this voter?  Waits until the next one, because the last
@@ -174,19 +184,51 @@ static void warn_of_address(const struct lockctl *ctl, const struct admin_reques
     }
 }
 
+/* An old master would only report an unknown parameter. */
+static bool has_read_replicas(const struct lockctl *ctl, const struct wire_status *master)
+{
+    if (master->level < LEVEL_READ_REPLICAS) {
+        print_error(ctl, /* name= */ NULL,
+                    "read replicas need format level %d, but the cell has level %" PRIu64
+                    ": some replicas run an older build; upgrade them first",
+                    LEVEL_READ_REPLICAS, master->level);
+    }
+    return master->level >= LEVEL_READ_REPLICAS;
+}
+
+/* Refuses to add a member again as the other kind. */
+static enum exit_code refuse_other_kind(const struct lockctl *ctl, const struct wire_member *m)
+{
+    print_error(ctl, /* name= */ NULL, "replica %" PRIu64 " is already a member, %s %" PRIu64,
+                m->id,
+                m->read_replica ? "as a read replica; to give it a vote: lockctl member promote"
+                                : "and can't become a read replica; add one with a new id, "
+                                  "after: lockctl member remove",
+                m->id);
+    return EXIT_CONFLICT;
+}
+
 /* If the replica is a member already, an interrupted call has added it.  Then this prints only
  * the instructions.  But they don't help if a store under this id was lost. */
 static enum exit_code add(const struct lockctl *ctl, struct admin_request *a, uint64_t id,
-                          const char *address)
+                          const char *address, bool read_replica)
 {
     struct wire_request request = request_of(OP_MEMBER_ADD, id, address);
+    request.read_replica = read_replica;
     enum exit_code code = EXIT_DONE;
     if (admin_request_find_master(a) == NULL) {
         return admin_request_no_master(a);
     }
+    if (read_replica && !has_read_replicas(ctl, a->cell_status.master)) {
+        return EXIT_CONFLICT;
+    }
+    const struct wire_member *member = cell_status_member(a->cell_status.master, id);
+    if (member != NULL && member->read_replica != read_replica) {
+        return refuse_other_kind(ctl, member);
+    }
     if (!is_added(a, &request)) {
         code = admin_request_run(a, &request, is_added);
-    } else if (!cell_status_member(a->cell_status.master, id)->learner && !is_alive(a, id)) {
+    } else if (!member->learner && !is_alive(a, id)) {
         print_error(
             ctl, /* name= */ NULL,
             "replica %" PRIu64 " is already a voter, but the master has no contact with it.  Start "
@@ -196,7 +238,7 @@ static enum exit_code add(const struct lockctl *ctl, struct admin_request *a, ui
         return EXIT_CONFLICT;
     }
     if (code == EXIT_DONE) {
-        print_added(ctl, id, address);
+        print_added(ctl, id, address, read_replica);
         fflush(stdout);
         warn_of_address(ctl, a, id, address);
     }
@@ -217,6 +259,43 @@ static enum exit_code remove_member(const struct lockctl *ctl, struct admin_requ
     return code;
 }
 
+static bool is_promoted(const struct admin_request *a, const struct wire_request *request)
+{
+    const struct wire_member *member = cell_status_member(a->cell_status.master, request->replica);
+    return member != NULL && !member->read_replica;
+}
+
+/* Succeeds for any member that isn't a read replica, so an interrupted call can be repeated. */
+static enum exit_code promote(const struct lockctl *ctl, struct admin_request *a, uint64_t id)
+{
+    struct wire_request request = request_of(OP_MEMBER_PROMOTE, id, "");
+    if (admin_request_find_master(a) == NULL) {
+        return admin_request_no_master(a);
+    }
+    if (!has_read_replicas(ctl, a->cell_status.master)) {
+        return EXIT_CONFLICT;
+    }
+    const struct wire_member *member = cell_status_member(a->cell_status.master, id);
+    const bool votes = member != NULL && !member->learner;
+    if (member != NULL && member->read_replica && !is_alive(a, id)) {
+        print_error(ctl, /* name= */ NULL,
+                    "the master has no contact with replica %" PRIu64 ", so it stays a read "
+                    "replica.  Start it first; see: lockctl health",
+                    id);
+        return EXIT_CONFLICT;
+    }
+    const bool done = member != NULL && is_promoted(a, &request);
+    const enum exit_code code = done ? EXIT_DONE : admin_request_run(a, &request, is_promoted);
+    if (code == EXIT_DONE && ctl->output == OUTPUT_JSON) {
+        printf("{\"replica\":%" PRIu64 ",\"member\":true,\"read_replica\":false}\n", id);
+    } else if (code == EXIT_DONE) {
+        printf("replica %" PRIu64 " %s\n", id,
+               votes ? "is already a voter"
+                     : "becomes a voter as soon as it has caught up; see: lockctl health");
+    }
+    return code;
+}
+
 /* Is there another replica of this id? */
 static bool has_other(const struct wire_status *master, uint64_t id, const char *address)
 {
@@ -227,13 +306,25 @@ static bool has_other(const struct wire_status *master, uint64_t id, const char 
 /* Removes the dead replica before it adds the new one.  In the other order the new one's vote
  * could raise the majority that the running replicas must reach without the dead one. */
 static enum exit_code replace(const struct lockctl *ctl, struct admin_request *a, uint64_t old,
-                              uint64_t new, const char *address)
+                              uint64_t new, const char *address, bool read_replica)
 {
     const struct wire_status *master = admin_request_find_master(a);
     if (master == NULL) {
         return admin_request_no_master(a);
     }
-    if (cell_status_member(master, old) == NULL) {
+    const struct wire_member *leaving = cell_status_member(master, old);
+    const struct wire_member *coming = cell_status_member(master, new);
+    if (read_replica && leaving != NULL && !leaving->read_replica) {
+        print_error(ctl, /* name= */ NULL,
+                    "replica %" PRIu64 " isn't a read replica, and its replacement is of the same "
+                    "kind; leave out --read-replica, or use remove and add",
+                    old);
+        return EXIT_CONFLICT;
+    }
+    const struct wire_member *kind = leaving != NULL ? leaving : coming;
+    const bool inherits = !read_replica && kind != NULL && kind->read_replica;
+    read_replica |= inherits;
+    if (leaving == NULL) {
         /* If the user mistyped the id, the dead replica is still a member. */
         print_error(ctl, /* name= */ NULL,
                     "replica %" PRIu64 " isn't a member: it was already removed, or never was one; "
@@ -245,14 +336,23 @@ static enum exit_code replace(const struct lockctl *ctl, struct admin_request *a
                     "was changed; see: lockctl member list",
                     new);
         return EXIT_CONFLICT;
+    } else if (coming != NULL && coming->read_replica != read_replica) {
+        return refuse_other_kind(ctl, coming);
     } else {
+        if (inherits) {
+            /* After the removal, the cell no longer has the old member's kind. */
+            print_error(ctl, /* name= */ NULL,
+                        "replica %" PRIu64 " will be a read replica too; if you have to repeat "
+                        "this command, add --read-replica",
+                        new);
+        }
         const enum exit_code code = remove_member(ctl, a, old);
         if (code != EXIT_DONE) {
             return code;
         }
         fflush(stdout);
     }
-    return add(ctl, a, new, address);
+    return add(ctl, a, new, address, read_replica);
 }
 
 /* -------------------------------------------------------------------- commands */
@@ -264,6 +364,7 @@ static enum exit_code refuse_arguments(const struct lockctl *ctl, const char *ve
         const char *verb, *arguments;
     } verbs[] = {{"list", "no arguments"},
                  {"add", "ID HOST:PORT"},
+                 {"promote", "one ID"},
                  {"remove", "one ID"},
                  {"replace", "OLD NEW HOST:PORT"}};
     for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
@@ -275,7 +376,7 @@ static enum exit_code refuse_arguments(const struct lockctl *ctl, const char *ve
 }
 
 static enum exit_code run_member(const struct lockctl *ctl, struct admin_request *a, int count,
-                                 char **arguments)
+                                 char **arguments, bool read_replica)
 {
     const char *verb = count > 0 ? arguments[0] : "";
     uint64_t id, new;
@@ -284,8 +385,11 @@ static enum exit_code run_member(const struct lockctl *ctl, struct admin_request
     }
     if (strcmp(verb, "add") == 0 && count == 3) {
         return take_id(ctl, "ID", arguments[1], &id) && take_address(ctl, arguments[2])
-                   ? add(ctl, a, id, arguments[2])
+                   ? add(ctl, a, id, arguments[2], read_replica)
                    : EXIT_USAGE;
+    }
+    if (strcmp(verb, "promote") == 0 && count == 2) {
+        return take_id(ctl, "ID", arguments[1], &id) ? promote(ctl, a, id) : EXIT_USAGE;
     }
     if (strcmp(verb, "remove") == 0 && count == 2) {
         return take_id(ctl, "ID", arguments[1], &id) ? remove_member(ctl, a, id) : EXIT_USAGE;
@@ -295,20 +399,34 @@ static enum exit_code run_member(const struct lockctl *ctl, struct admin_request
             !take_id(ctl, "NEW", arguments[2], &new) || !take_address(ctl, arguments[3])) {
             return EXIT_USAGE;
         }
-        return new > id ? replace(ctl, a, id, new, arguments[3])
+        return new > id ? replace(ctl, a, id, new, arguments[3], read_replica)
                         : usage_error(ctl, "the new id must be higher than any earlier one");
     }
     return refuse_arguments(ctl, verb);
 }
 
+struct member_options {
+    bool read_replica;
+};
+
+static const struct option_row member_options[] = {
+    {"read-replica", SETS_FLAG(struct member_options, read_replica), .verbs = {"add", "replace"},
+     .help = "the new replica gets no vote, unless it is promoted"},
+    OPTIONS_END};
+
 static enum exit_code cmd_member(struct lockctl *ctl, int argc, char **argv)
 {
     struct admin_request a;
-    parse_no_options(ctl, argc, argv);
+    struct member_options options = {.read_replica = false};
+    if (!parse_options(ctl, argc, argv, &options) ||
+        (argc > optind && !check_verb_options(ctl, argv[optind]))) {
+        return EXIT_USAGE;
+    }
     if (!admin_request_begin(&a, ctl)) {
         return EXIT_OTHER;
     }
-    const enum exit_code code = run_member(ctl, &a, argc - optind, argv + optind);
+    const enum exit_code code =
+        run_member(ctl, &a, argc - optind, argv + optind, options.read_replica);
     admin_request_end(&a);
     return code;
 }
@@ -317,15 +435,19 @@ const struct command member_command = {
     .name = "member",
     .run = cmd_member,
     .driver = DRIVER_COMMAND,
+    .options = member_options,
     .forms = {{.verb = "list", .operands = ""},
               {.verb = "add", .operands = "ID HOST:PORT"},
+              {.verb = "promote", .operands = "ID"},
               {.verb = "remove", .operands = "ID"},
               {.verb = "replace", .operands = "OLD NEW HOST:PORT"}},
-    .summary = "Show, add, remove and replace the cell's replicas, one at a time.",
+    .summary = "Show, add, promote, remove and replace the cell's replicas.",
     .text = "HOST:PORT is the address at which its peers reach the new replica. The replica\n"
             "first catches up, and then becomes a voter automatically. Ids are never reused:\n"
             "a replica that has lost its disk comes back under a higher id. If one of these\n"
             "commands is interrupted, run it again to finish it.\n\n"
+            "A read replica answers weak reads and forwards clients, but never counts\n"
+            "toward a majority. promote makes it a voter, and replace keeps the kind.\n\n"
             "In a cell with ACLs you must be an operator; see \"operators\" in lockd.conf(5).\n"
             "Alternatively, act as root on the master's machine, as the user that runs\n"
             "lockd:\n\n"

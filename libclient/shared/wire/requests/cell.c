@@ -27,7 +27,12 @@ WIRE_PARAMS(OP_MEMBER_ADD, "For operators: adds a replica to the cell.", /* chec
     PARAM_REPLICA("replica", REQUIRED, "The new id, higher than any that the cell has had."),
     WIRE_FIELD(TEXT, address, "address", REQUIRED, "HOST:PORT, where its peers reach the replica.",
                .max = WIRE_ADDRESS_MAX, .is_valid = is_address, .expected = "a HOST:PORT",
-               .hint = ", where the other replicas find the new one"));
+               .hint = ", where the other replicas find the new one"),
+    WIRE_FIELD(BOOL, read_replica, "read_replica", OPTIONAL,
+               "The replica gets no vote, unless it is promoted.  Needs format level 11."));
+
+WIRE_PARAMS(OP_MEMBER_PROMOTE, "For operators: lets a read replica become a voter.",
+    /* check= */ NULL, PARAM_REPLICA("replica", REQUIRED, "The read replica."));
 
 WIRE_PARAMS(OP_MEMBER_REMOVE, "For operators: removes a replica from the cell.", /* check= */ NULL,
     PARAM_REPLICA("replica", REQUIRED, "The replica to remove."));

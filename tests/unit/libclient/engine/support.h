@@ -348,6 +348,7 @@ static inline void reply_ok_at(struct world *w, const struct wire_request *to, u
     case OP_CACHE_ACK:
     case OP_MEMBER_ADD:
     case OP_MEMBER_REMOVE:
+    case OP_MEMBER_PROMOTE:
     case OP_CELL_TRANSFER:
     case OP_CELL_CONFIGURE:
     case OP_CELL_BACKUP:

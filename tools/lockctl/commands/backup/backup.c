@@ -76,7 +76,7 @@ static void show_progress(struct backup *b, bool last)
 /* ----------------------------------------------------------------------- source */
 
 /* How suitable a replica is; the higher, the better.  Followers are best: the master has other
- * work, and a learner still has to catch up.  0: the replica has no state, or didn't answer. */
+ * work, and a learner or a read replica may lag.  0: the replica has no state, or didn't answer. */
 static unsigned rank_of(const struct cell_status *s, size_t endpoint)
 {
     const struct view *view = &s->views[endpoint];

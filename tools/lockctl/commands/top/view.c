@@ -119,13 +119,17 @@ static const char *state_of(const struct cell_row *row, const struct wire_member
     if (member != NULL && (member->low_space || member->low_memory)) {
         return member->low_space ? "its disk is nearly full" : "has little memory left";
     }
-    if (member != NULL && member->learner) {
+    if (member != NULL && member->learner && !member->read_replica) {
         return "is catching up, and isn't a voter yet";
     }
     if (row->status->serving) {
         return "serves";
     }
-    return row->status->master != 0 ? "follows the master" : "knows no master";
+    if (row->status->master == 0) {
+        return "knows no master";
+    }
+    return member != NULL && member->read_replica ? "follows the master as a read replica"
+                                                  : "follows the master";
 }
 
 /* Returns a width that fits all endpoints, but is at most a third of the row. */

@@ -429,6 +429,7 @@ static const struct wire_reply replies[] = {
 
     /* Members and snapshots. */
     {.id = {"70", 2}, .method = OP_MEMBER_ADD, .members_number = 5},
+    {.id = {"70", 2}, .method = OP_MEMBER_PROMOTE, .members_number = 6},
     {.id = {"71", 2}, .method = OP_MEMBER_REMOVE, .members_number = WIRE_NUMBER_MAX},
     {.id = {"72", 2}, .method = OP_MEMBER_REMOVE, .error = WIRE_NOT_POSSIBLE},
     {.id = {"73", 2}, .method = OP_CELL_TRANSFER},

@@ -297,6 +297,7 @@ static const struct wire_request requests[] = {
 
     /* Members and snapshots. */
     {.method = OP_MEMBER_ADD, .id = {"51", 2}, .replica = 4, .address = {"[::1]:7500", 10}},
+    {.method = OP_MEMBER_PROMOTE, .id = {"52", 2}, .replica = 4},
     {.method = OP_MEMBER_REMOVE, .id = {"52", 2}, .replica = WIRE_REPLICA_MAX},
     {.method = OP_CELL_TRANSFER, .id = {"53", 2}, .replica = 2},
     {.method = OP_CELL_TRANSFER, .id = {"54", 2}},
