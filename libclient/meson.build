@@ -25,6 +25,7 @@ client_engine_sources = files(
   'engine/acks.c', 'engine/address.c', 'engine/answer.c', 'engine/cache.c', 'engine/cache_table.c',
   'engine/call.c', 'engine/deletion.c', 'engine/election.c', 'engine/endpoints.c',
   'engine/engine.c', 'engine/event.c', 'engine/handle.c', 'engine/health.c', 'engine/input.c',
+  'engine/forwarding.c',
   'engine/link.c', 'engine/nearby.c',
   'engine/lock.c', 'engine/log.c', 'engine/observer.c', 'engine/raw.c', 'engine/reply.c',
   'engine/request.c', 'engine/session.c', 'engine/strings.c', 'engine/timers.c', 'engine/txn.c',

@@ -190,7 +190,8 @@ void endpoints_disown(struct endpoints *all)
 
 void endpoints_members(struct endpoints *all, const struct wire_status *status)
 {
-    all->endpoints[all->current].member = status->replica;
+    struct endpoint *current = &all->endpoints[all->current];
+    current->member = current->reached != 0 ? current->reached : status->replica;
     /* The master's list always counts.  If the cell was recovered, its slots start at 1
      * again. */
     if (status->members_count == 0 || (!status->serving && status->slot_applied < all->slot)) {
@@ -300,6 +301,16 @@ static uint32_t rank(const struct endpoint *e)
     return (e->failures > 0 ? 2U : 0U) + (e->listed ? 0U : 1U);
 }
 
+static bool is_proven(const struct endpoint *e)
+{
+    return e->given || e->offered || e->reached != 0;
+}
+
+static bool is_skipped(const struct endpoints *all, const struct endpoint *e)
+{
+    return all->only_proven && !is_proven(e);
+}
+
 /* NOT_FOUND: the round is over. */
 static uint32_t next_of_round(const struct endpoints *all)
 {
@@ -307,7 +318,8 @@ static uint32_t next_of_round(const struct endpoints *all)
     for (uint32_t step = 1; step <= all->count; step++) {
         const uint32_t i = (all->round_at + step) % all->count;
         const struct endpoint *e = &all->endpoints[i];
-        if (!e->tried && (best == NOT_FOUND || rank(e) < rank(&all->endpoints[best]))) {
+        if (!e->tried && !is_skipped(all, e) &&
+            (best == NOT_FOUND || rank(e) < rank(&all->endpoints[best]))) {
             best = i;
         }
     }
@@ -321,7 +333,7 @@ const char *endpoints_successor(const struct endpoints *all)
     for (uint32_t step = 1; step < all->count; step++) {
         const struct endpoint *e = &all->endpoints[(all->current + step) % all->count];
         const bool same = e->member != 0 && e->member == current->member;
-        if (!same && (best == NULL || rank(e) < rank(best))) {
+        if (!same && !is_skipped(all, e) && (best == NULL || rank(e) < rank(best))) {
             best = e;
         }
     }
@@ -387,6 +399,7 @@ uint64_t endpoints_next(struct endpoints *all, uint64_t now_ms, bool failed)
     if (is_over) {
         begin_round(all);
         next = next_of_round(all);
+        next = next != NOT_FOUND ? next : all->current; /* All are skipped. */
     }
     all->current = all->round_at = next;
     return is_over ? endpoints_pause(all, now_ms) : 0;
@@ -425,4 +438,104 @@ bool endpoints_hint(struct endpoints *all, uint64_t now_ms, struct wire_text add
 bool endpoints_is_doubtful(const struct endpoints *all)
 {
     return all->current != all->round_at && has_failed(all, &all->endpoints[all->current]);
+}
+
+/* -------------------------------------------------------------------- trials */
+
+bool endpoints_is_proven(const struct endpoints *all)
+{
+    return is_proven(&all->endpoints[all->current]);
+}
+
+uint32_t endpoints_given_count(const struct endpoints *all)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < all->count; i++) {
+        count += all->endpoints[i].given || all->endpoints[i].offered ? 1 : 0;
+    }
+    return count;
+}
+
+bool endpoints_note_reached(struct endpoints *all, uint64_t replica)
+{
+    struct endpoint *e = &all->endpoints[all->current];
+    const bool differs = e->reached != 0 && e->reached != replica;
+    e->reached = replica;
+    return differs;
+}
+
+bool endpoints_is_current(const struct endpoints *all, struct wire_text text)
+{
+    char address[ENGINE_ADDRESS_MAX] = "";
+    return text.size > 0 && address_read(text, address) == NULL &&
+           find(all, address) == all->current;
+}
+
+const struct endpoint *endpoints_find_other(struct endpoints *all, struct wire_text address)
+{
+    const uint32_t i = learn(all, address);
+    return i == NOT_FOUND || i == all->current ? NULL : &all->endpoints[i];
+}
+
+const struct endpoint *endpoints_find_lost(const struct endpoints *all, uint64_t replica)
+{
+    for (uint32_t i = 0; i < all->count; i++) {
+        const struct endpoint *e = &all->endpoints[i];
+        if (i != all->current && e->reached == replica && has_failed(all, e)) {
+            return e;
+        }
+    }
+    return NULL;
+}
+
+/* Lower is tried first; 0: the master isn't there.  The program may reach the master at an endpoint
+ * that differs from the advertised one, such as a mapped port. */
+static uint32_t trial_rank(const struct endpoint *e, bool is_advertised, uint64_t master)
+{
+    if (master != 0 && e->reached == master) {
+        return 1;
+    }
+    if (is_advertised) {
+        return 2;
+    }
+    return master != 0 && e->member == 0 && (e->given || e->offered) ? 3 : 0;
+}
+
+bool endpoints_try(struct endpoints *all, uint64_t now_ms, struct wire_text address,
+                   uint64_t master)
+{
+    const uint32_t advertised = learn(all, address);
+    uint32_t best = NOT_FOUND, best_rank = UINT32_MAX;
+    all->endpoints[all->current].trial_made = true;
+    for (uint32_t i = 0; i < all->count; i++) {
+        const uint32_t place = trial_rank(&all->endpoints[i], i == advertised, master);
+        if (!all->endpoints[i].trial_made && place != 0 && place < best_rank) {
+            best = i;
+            best_rank = place;
+        }
+    }
+    if (best == NOT_FOUND) {
+        return false;
+    }
+    endpoints_begin(all, now_ms);
+    all->round_at = all->current;
+    all->current = best;
+    all->endpoints[best].trial_made = true;
+    return true;
+}
+
+void endpoints_end_trial(struct endpoints *all, uint64_t now_ms)
+{
+    struct endpoint *e = &all->endpoints[all->current];
+    e->failures++;
+    e->failed_ms = now_ms;
+    e->failed_epoch = all->epoch;
+    all->current = all->round_at;
+}
+
+void endpoints_forget_trials(struct endpoints *all)
+{
+    for (uint32_t i = 0; i < all->count; i++) {
+        all->endpoints[i].trial_made = false;
+    }
 }

@@ -38,6 +38,8 @@ struct endpoint {
     bool offered;                     /* By the group's newest map; not forgotten either. */
     bool listed;                      /* Its replica is on the newest list of members. */
     bool tried;                       /* In this round. */
+    bool trial_made;                  /* In the search for the current master. */
+    uint64_t reached;                 /* Id of the replica that last answered there; 0: none. */
     uint64_t member;                  /* Id of the replica last known there; 0: unknown. */
     uint32_t failures;                /* In a row. */
     bool misfit;                      /* See endpoints_set_misfit(). */
@@ -52,6 +54,7 @@ struct endpoints {
     uint32_t round_at; /* Index at which the round continues after a hint. */
     uint32_t pauses;   /* Since the search began. */
     bool only_given;   /* Learn no endpoints. */
+    bool only_proven;  /* The round skips the others; see endpoints_is_proven(). */
     bool searching;
     uint64_t since_ms; /* When the search began. */
     uint64_t epoch;    /* Highest epoch known. */
@@ -120,6 +123,30 @@ uint64_t endpoints_next(struct endpoints *all, uint64_t now_ms, bool failed);
 /* The current endpoint has named `address` as the master.  True: `address` is worth trying, and
  * is now the current endpoint. */
 bool endpoints_hint(struct endpoints *all, uint64_t now_ms, struct wire_text address);
+
+/* Whether the current endpoint comes from the program or a map, or has ever answered.  Any other is
+ * only advertised, and may be unreachable from here. */
+bool endpoints_is_proven(const struct endpoints *all);
+/* The number of endpoints that come from the program or a map. */
+uint32_t endpoints_given_count(const struct endpoints *all);
+
+/* Records which replica answers at the current endpoint.  True: a different one did before. */
+bool endpoints_note_reached(struct endpoints *all, uint64_t replica);
+
+bool endpoints_is_current(const struct endpoints *all, struct wire_text address);
+/* The endpoint for a hint.  NULL: it isn't usable from here, or is the current one. */
+const struct endpoint *endpoints_find_other(struct endpoints *all, struct wire_text address);
+/* Another endpoint at which `replica` has answered, and which has failed since; NULL: none. */
+const struct endpoint *endpoints_find_lost(const struct endpoints *all, uint64_t replica);
+
+/* Begins a trial (forwarding.h): makes an endpoint current at which the replica `master` may be,
+ * which advertises `address`.  Either may be unknown.  False: all such endpoints have had a trial
+ * since endpoints_forget_trials(). */
+bool endpoints_try(struct endpoints *all, uint64_t now_ms, struct wire_text address,
+                   uint64_t master);
+/* The trial has failed.  The endpoint from which it began is the current one again. */
+void endpoints_end_trial(struct endpoints *all, uint64_t now_ms);
+void endpoints_forget_trials(struct endpoints *all);
 
 /* Whether the search has taken so long that its pauses grow. */
 bool endpoints_is_late(const struct endpoints *all, uint64_t now_ms);

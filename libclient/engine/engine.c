@@ -155,7 +155,7 @@ void engine_free(struct engine *e)
     if (e == NULL) {
         return;
     }
-    if (e->link.probe != NULL && e->link.identify != NULL) { /* Or engine_new() has failed. */
+    if (e->link.forwarding.call != NULL) { /* Or engine_new() has failed. */
         engine_close(e, /* now_ms= */ 0);
     }
     if (is_group_entry(e)) {
@@ -452,7 +452,10 @@ bool engine_event(struct engine *e, struct engine_event *ret_event)
 
 void engine_note_trouble(struct engine *e, const char *why)
 {
-    JOIN(e->trouble, endpoints_address(&e->endpoints), ": ", why);
+    /* A failure at the master's address must not hide why no follower forwards. */
+    const char *refusal = e->link.forwarding.refusal;
+    JOIN(e->trouble, endpoints_address(&e->endpoints), ": ", why,
+         refusal[0] != 0 ? "; not forwarded: " : "", refusal);
 }
 
 void engine_set_trouble(struct engine *e, const char *why)

@@ -86,6 +86,8 @@ static void on_notification(struct engine *e, uint64_t now_ms, struct wire_text 
         link_leave(e, now_ms,
                    foreign ? "it doesn't speak lockd's protocol for clients; check the port"
                            : detail);
+    } else if (n.notice == WIRE_CLIENT_LEAVE && e->config.use != ENGINE_RAW_REPLICA) {
+        link_dismissed(e, now_ms);
     } else if (engine_is_raw(e)) {
         raw_notify(e, line);
     } else if (n.notice == WIRE_CACHE_INVALIDATE) {

@@ -6,6 +6,7 @@
  *     link.c          the one connection: find the master, supervise it, leave it
  *     endpoints.c     which endpoint to try next
  *     nearby.c        a second connection, for weak reads at a nearby read replica
+ *     forwarding.c    whether to go to the master directly, or through a follower
  *     input.c         received bytes, split into replies and notifications
  *     call.c          a request from its submission to its result
  *     request.c       checks and copies what the program requests

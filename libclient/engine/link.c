@@ -17,6 +17,9 @@
  * client repeats cell.status on the same connection.  That is cheaper for both than trying
  * other endpoints, and the follower soon learns of a new master.
  *
+ * If the master can't be reached directly, a follower forwards the connection, which is then READY
+ * like any other.  forwarding.h decides that, and shortens some of the timeouts.
+ *
  * Some reads may be answered by any replica.  While the client searches for the master, it
  * sends them to the replicas that it probes.  If there are no other calls, the client stays
  * with the first replica that can answer them, in state REPLICA, until a call needs the
@@ -68,6 +71,8 @@ enum {
 
 #define NO_CONNECTION "no connection in time"
 #define NO_ANSWER "it accepts connections but doesn't answer"
+#define NOT_LEADING "its connection no longer leads to the master"
+#define NOT_FORWARDED "it is not a serving master, and has not reached one in time"
 
 static const struct call_kind probe, identify;
 
@@ -82,13 +87,14 @@ bool link_init(struct engine *e)
     }
     e->link.probe = call_new(e, &probe, /* session= */ NULL, &request, /* answer= */ NULL);
     e->link.identify = call_new(e, &identify, /* session= */ NULL, &who, /* answer= */ NULL);
-    return e->link.probe != NULL && e->link.identify != NULL;
+    return e->link.probe != NULL && e->link.identify != NULL && forwarding_init(e);
 }
 
 void link_free(struct engine *e)
 {
     call_free(e->link.probe);
     call_free(e->link.identify);
+    call_free(e->link.forwarding.call);
     wire_buffer_free(&e->link.out);
     wire_buffer_free(&e->link.in);
 }
@@ -162,6 +168,12 @@ static void enter_state(struct engine *e, enum link_state state, uint64_t timer_
     timers_set(&e->timers, &e->link.timer, timer_ms);
 }
 
+/* Enters CONNECTING or PROBING, which wait for the other end. */
+static void await(struct engine *e, enum link_state state, uint64_t now_ms, uint64_t usual_ms)
+{
+    enter_state(e, state, now_ms + forwarding_timeout_ms(e, e->link.is_accepted, usual_ms));
+}
+
 /* -------------------------------------------------------- finding the master */
 
 /* Requests a new connection to the current endpoint of the search. */
@@ -172,11 +184,12 @@ static void connect_to_current(struct engine *e, uint64_t now_ms)
     endpoints_begin(&e->endpoints, now_ms);
     l->number++;
     l->failed_probes = 0;
-    l->answers_reads = false;
+    l->answers_reads = l->is_accepted = l->was_ready = false;
     l->out.size = l->out_sent = l->in.size = 0;
     l->out.failed = l->in.failed = false;
     l->out_before = 0;
-    enter_state(e, LINK_CONNECTING, now_ms + connect_timeout_ms(e));
+    forwarding_begin(e, now_ms);
+    await(e, LINK_CONNECTING, now_ms, connect_timeout_ms(e));
 }
 
 /* Unanswered calls wait for the next connection if they may be repeated.  The others end. */
@@ -184,6 +197,7 @@ static void drop_connection(struct engine *e, uint64_t now_ms)
 {
     call_detach(e->link.probe);
     call_detach(e->link.identify);
+    call_detach(e->link.forwarding.call);
     raw_notify(e, (struct wire_text){.data = NULL});
     e->link.state = LINK_PAUSING;
     caches_unlinked(e);
@@ -196,9 +210,10 @@ static void drop_connection(struct engine *e, uint64_t now_ms)
 
 static void next_endpoint(struct engine *e, uint64_t now_ms, bool failed)
 {
+    const bool was_trial = forwarding_next(e, now_ms, failed);
     drop_connection(e, now_ms);
-    e->link.rounds++;
-    const uint64_t pause_ms = endpoints_next(&e->endpoints, now_ms, failed);
+    e->link.rounds += was_trial ? 0 : 1;
+    const uint64_t pause_ms = was_trial ? 0 : endpoints_next(&e->endpoints, now_ms, failed);
     if (pause_ms == 0) {
         connect_to_current(e, now_ms);
     } else {
@@ -267,7 +282,9 @@ void link_on_refused(struct engine *e, uint64_t now_ms, const char *why)
 
 void link_explain_wait(struct engine *e)
 {
-    if (e->trouble[0] == 0 && e->link.state == LINK_CONNECTING) {
+    if (e->link.forwarding.call->state == CALL_SENT) {
+        engine_note_trouble(e, NOT_FORWARDED);
+    } else if (e->trouble[0] == 0 && e->link.state == LINK_CONNECTING) {
         engine_note_trouble(e, NO_CONNECTION);
     } else if (e->trouble[0] == 0 && e->link.state == LINK_PROBING) {
         engine_note_trouble(e, NO_ANSWER);
@@ -296,8 +313,7 @@ void link_on_lost(struct engine *e, uint64_t now_ms, const char *why)
 static void probe_master(struct engine *e, uint64_t now_ms)
 {
     const bool patient = e->config.tls && !endpoints_is_doubtful(&e->endpoints);
-    enter_state(e, LINK_PROBING,
-                now_ms + (patient ? patient_timeout_ms(e) : connect_timeout_ms(e)));
+    await(e, LINK_PROBING, now_ms, patient ? patient_timeout_ms(e) : connect_timeout_ms(e));
     call_detach(e->link.probe); /* In state REPLICA a probe may be under way already. */
     call_send(e->link.probe, now_ms);
 }
@@ -308,8 +324,11 @@ void link_on_accepted(struct engine *e, uint64_t now_ms)
      * does an operator's tool, which is often run for that reason, before it has tried all. */
     const bool defers =
         engine_is_raw(e) && e->endpoints.count > 1 && e->link.rounds < e->endpoints.count;
-    if (e->link.state == LINK_CONNECTING && !endpoints_is_doubtful(&e->endpoints) && !defers) {
-        enter_state(e, LINK_CONNECTING, now_ms + patient_timeout_ms(e));
+    const bool is_patient =
+        e->link.forwarding.is_trial || (!endpoints_is_doubtful(&e->endpoints) && !defers);
+    e->link.is_accepted = true;
+    if (e->link.state == LINK_CONNECTING && is_patient) {
+        await(e, LINK_CONNECTING, now_ms, patient_timeout_ms(e));
     }
 }
 
@@ -336,6 +355,7 @@ void link_on_connected(struct engine *e, uint64_t now_ms)
 {
     struct link *l = &e->link;
     if (l->state == LINK_CONNECTING) {
+        l->is_accepted = true;
         if (l->credential[0] != 0) {
             l->identify->request.credential =
                 (struct wire_text){.data = l->credential, .size = strlen(l->credential)};
@@ -360,10 +380,13 @@ static void choose_spare(struct engine *e)
     }
 }
 
-static void use_master(struct engine *e, uint64_t now_ms, uint64_t epoch)
+static void use_master(struct engine *e, uint64_t now_ms, const struct wire_status *status)
 {
     struct link *l = &e->link;
+    const uint64_t epoch = status->epoch;
     endpoints_found(&e->endpoints, epoch);
+    forwarding_found(e, now_ms, status);
+    l->was_ready = true;
     if (epoch == l->silent_epoch) {
         l->silence_doublings += l->silence_doublings < TIMEOUT_DOUBLINGS ? 1 : 0;
     } else if (epoch != l->epoch) {
@@ -376,13 +399,15 @@ static void use_master(struct engine *e, uint64_t now_ms, uint64_t epoch)
     start_using(e, now_ms, LINK_READY);
     caches_rebind(e);
     call_queues_wake_all(e);
-    LOG(e, LOCKD_INFO, endpoints_address(&e->endpoints), ": it is the master");
+    LOG(e, LOCKD_INFO, endpoints_address(&e->endpoints),
+        l->forwarding.via != 0 ? ": it forwards to the master" : ": it is the master");
 }
 
 /* Stays with a replica that isn't the master, because no call needs the master. */
 static void use_replica(struct engine *e, uint64_t now_ms, uint64_t epoch)
 {
     endpoints_found(&e->endpoints, epoch);
+    forwarding_found(e, now_ms, /* status= */ NULL);
     start_using(e, now_ms, LINK_REPLICA);
     LOG(e, LOCKD_INFO, endpoints_address(&e->endpoints), ": it answers reads");
 }
@@ -479,11 +504,12 @@ static bool may_probe_again(struct engine *e, uint64_t now_ms)
 static void not_serving(struct engine *e, uint64_t now_ms, const struct wire_status *status)
 {
     e->link.answers_reads = !wire_is_forming(status);
-    if (e->link.answers_reads && !needs_master(e)) {
+    if (e->link.answers_reads && !needs_master(e) &&
+        e->link.forwarding.request != FORWARDING_GRANTED) {
         use_replica(e, now_ms, status->epoch);
         return;
     }
-    if (is_dead_end(e, now_ms, status)) {
+    if (is_dead_end(e, now_ms, status) && forwarding_is_ruled_out(e)) {
         stop_at_dead_end(e, now_ms, status);
     } else {
         endpoints_set_misfit(&e->endpoints, /* misfit= */ false);
@@ -492,9 +518,17 @@ static void not_serving(struct engine *e, uint64_t now_ms, const struct wire_sta
     if (e->link.answers_reads) {
         call_queues_pump_replica_reads(e, now_ms);
     }
-    if (endpoints_hint(&e->endpoints, now_ms, status->master_address)) {
+    const enum forwarding_step step = forwarding_at_follower(e, now_ms, status);
+    if (step == FORWARDING_ASK) {
+        forwarding_ask(e, now_ms);
+        probe_master(e, now_ms);
+    } else if (step == FORWARDING_LEAVE && e->link.was_ready) {
+        link_dismissed(e, now_ms);
+    } else if (step == FORWARDING_TRY ||
+               (step == FORWARDING_SEARCH &&
+                endpoints_hint(&e->endpoints, now_ms, status->master_address))) {
         go_to_current(e, now_ms);
-    } else if (may_probe_again(e, now_ms)) {
+    } else if (step != FORWARDING_LEAVE && may_probe_again(e, now_ms)) {
         endpoints_begin(&e->endpoints, now_ms);
         enter_state(e, LINK_WAITING, now_ms + endpoints_probe_pause(&e->endpoints, now_ms));
     } else {
@@ -524,11 +558,15 @@ static void on_probe_answered(struct call *c, uint64_t now_ms, const struct wire
     if (e->config.use == ENGINE_RAW_REPLICA) {
         return; /* The probe has only checked a silent connection. */
     }
+    if (reply->error == WIRE_UNAVAILABLE) { /* A port that forwards sends no client.leave. */
+        link_dismissed(e, now_ms);
+        return;
+    }
     if (reply->error != WIRE_OK || status == NULL) {
         link_leave(e, now_ms, "it refuses cell.status");
         return;
     }
-    if (!is_our_cell(e, status->cell)) {
+    if (!is_our_cell(e, status->cell) || forwarding_is_astray(e, status)) {
         link_leave(e, now_ms, "it belongs to another cell");
         return;
     }
@@ -538,7 +576,7 @@ static void on_probe_answered(struct call *c, uint64_t now_ms, const struct wire
         link_leave(e, now_ms, why);
         return;
     }
-    endpoints_members(&e->endpoints, status);
+    forwarding_note_status(e, now_ms, status);
     nearby_note_status(e, status);
     e->link.members_ms = now_ms + random_between(&e->endpoints, MEMBERS_MS / 2, MEMBERS_MS);
     endpoints_note_epoch(&e->endpoints, status->epoch);
@@ -551,7 +589,7 @@ static void on_probe_answered(struct call *c, uint64_t now_ms, const struct wire
         return;
     }
     if (status->serving) {
-        use_master(e, now_ms, status->epoch);
+        use_master(e, now_ms, status);
     } else {
         not_serving(e, now_ms, status);
     }
@@ -568,6 +606,37 @@ static const struct call_kind probe = {
 static const struct call_kind identify = {
     .upkeep = true, .urgent = true, .answered = on_identified, .lost = on_probe_lost};
 
+/* The old master still answers, so commands that can't be repeated get the full timeout. */
+static void leave_dismissed(struct engine *e, uint64_t now_ms)
+{
+    struct link *l = &e->link;
+    const bool is_repeated = l->dismissed_epoch == l->epoch;
+    l->dismissed_epoch = l->epoch;
+    watches_lost(e);
+    caches_unlinked(e);
+    if (has_answers_to_wait_for(e)) {
+        const uint64_t wait_ms = e->one_shots > 0 ? e->config.connect_ms : 0;
+        enter_state(e, LINK_LEAVING, now_ms + LEAVING_MS + wait_ms);
+    } else if (is_repeated) {
+        reconnect_to_master(e, now_ms);
+    } else {
+        go_to_current(e, now_ms);
+    }
+}
+
+void link_dismissed(struct engine *e, uint64_t now_ms)
+{
+    if (e->link.state == LINK_LEAVING) {
+        return;
+    }
+    if (e->link.was_ready) {
+        engine_set_trouble(e, NOT_LEADING);
+        leave_dismissed(e, now_ms);
+    } else {
+        link_leave(e, now_ms, NOT_LEADING);
+    }
+}
+
 void link_refused(struct engine *e, uint64_t now_ms, struct wire_text master)
 {
     if (e->link.state == LINK_REPLICA) {
@@ -577,11 +646,18 @@ void link_refused(struct engine *e, uint64_t now_ms, struct wire_text master)
     if (e->link.state != LINK_READY) {
         return;
     }
-    engine_set_trouble(e, "it is not the master any more");
+    engine_set_trouble(e, e->link.forwarding.via != 0 ? NOT_LEADING
+                                                      : "it is not the master any more");
+    const enum forwarding_step step = forwarding_at_deposed(e, now_ms, master);
+    if (step == FORWARDING_LEAVE) {
+        leave_dismissed(e, now_ms);
+        return;
+    }
     watches_lost(e);
     caches_unlinked(e);
     e->link.failed_probes = 0;
-    if (endpoints_hint(&e->endpoints, now_ms, master)) {
+    if (step == FORWARDING_TRY ||
+        (step == FORWARDING_SEARCH && endpoints_hint(&e->endpoints, now_ms, master))) {
         go_to_current(e, now_ms);
     } else {
         endpoints_begin(&e->endpoints, now_ms);
@@ -677,10 +753,13 @@ void link_tick(struct engine *e, uint64_t now_ms)
         connect_to_current(e, now_ms);
         break;
     case LINK_CONNECTING:
+        forwarding_timed_out(e);
         link_leave(e, now_ms, NO_CONNECTION);
         break;
     case LINK_PROBING:
-        link_leave(e, now_ms, NO_ANSWER);
+        forwarding_timed_out(e);
+        link_leave(e, now_ms,
+                   e->link.forwarding.call->state == CALL_SENT ? NOT_FORWARDED : NO_ANSWER);
         break;
     case LINK_WAITING:
         probe_master(e, now_ms);
@@ -710,6 +789,15 @@ static void probe_for_members(struct engine *e, uint64_t now_ms)
 
 static void pump(struct engine *e, uint64_t now_ms)
 {
+    if (e->link.forwarding.via != 0 && e->link.state == LINK_READY && is_needed(e)) {
+        const enum forwarding_step step = forwarding_return(e, now_ms);
+        if (step == FORWARDING_TRY) {
+            go_to_current(e, now_ms);
+        }
+        if (step != FORWARDING_SEARCH) {
+            return;
+        }
+    }
     probe_for_members(e, now_ms);
     if (e->link.state == LINK_READY) {
         call_queues_pump(e, now_ms);

@@ -5,6 +5,7 @@
 #ifndef LIBCLIENT_ENGINE_LINK_H
 #define LIBCLIENT_ENGINE_LINK_H
 
+#include "libclient/engine/forwarding.h"
 #include "libclient/engine/timers.h"
 #include "libclient/shared/wire/wire.h"
 
@@ -53,6 +54,10 @@ struct link {
     uint32_t silence_doublings;
     uint64_t received_ms;       /* When bytes last arrived, or when the first unanswered request
                                  * was sent. */
+    bool is_accepted;           /* The other end has accepted this connection. */
+    bool was_ready;             /* This connection has been READY. */
+    uint64_t dismissed_epoch;   /* Of the master whose connection was last dismissed. */
+    struct forwarding forwarding;
     struct wire_buffer out;
     size_t out_sent;     /* Bytes of `out` that the socket has taken. */
     uint64_t out_before; /* Bytes sent on this connection and already removed from `out`. */
@@ -87,6 +92,9 @@ void link_on_refused(struct engine *e, uint64_t now_ms, const char *why);
 /* Call when the replica has refused a call because it isn't the master.  `master` is the
  * master's address that the replica returned, if any. */
 void link_refused(struct engine *e, uint64_t now_ms, struct wire_text master);
+/* Call when the connection no longer leads to the master, and never will.  The link awaits the
+ * replies that it can't do without, and connects to the same endpoint again. */
+void link_dismissed(struct engine *e, uint64_t now_ms);
 /* Call when the replica's state is too old for a read.  A different replica may have a newer
  * state. */
 void link_too_old(struct engine *e, uint64_t now_ms);
