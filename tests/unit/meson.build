@@ -43,7 +43,7 @@ foreach unit : [
   ['libclient/shared/health', health_lib, ['health']],
   ['libclient/engine', engine_libs,
    ['cache', 'cache_model', 'deletion', 'engine', 'handle', 'level', 'link', 'lock', 'model',
-    'nearby', 'pause', 'raw', 'request_copy', 'session', 'txn', 'watch', 'watch_model']],
+    'forwarding', 'nearby', 'pause', 'raw', 'request_copy', 'session', 'txn', 'watch', 'watch_model']],
   ['libclient/group', engine_libs, ['route', 'session', 'twophase', 'all_cells', 'watch']],
   ['libclient/engine', engine_libs, ['cache_table']], # It includes the sources that it tests.
   ['libclient/driver', [client_driver_lib, engine_libs, fence_lib],
