@@ -48,7 +48,8 @@ void agent_start(struct world *w, uint32_t agent)
         at += (uint32_t)snprintf(endpoints + at, sizeof endpoints - at, "%sr%u:1",
                                  i == 0 ? "" : ",", i + 1);
     }
-    const struct engine_config config = {.endpoints = endpoints,
+    const bool is_behind = plan_is_behind(&w->plan.front, agent);
+    const struct engine_config config = {.endpoints = is_behind ? LINKS_FRONT : endpoints,
                                          .label = "sim",
                                          .drift_ppm = PLAN_DRIFT_PPM,
                                          .connect_ms = 1000,
@@ -168,12 +169,6 @@ static void on_think(struct world *w, const struct event *event)
 
 /* ------------------------------------------------------------ driving an engine */
 
-/* The address is "rN:1" or "unix:/rN". */
-static uint32_t replica_of(const char *address)
-{
-    return (uint32_t)(strchr(address, 'r')[1] - '1');
-}
-
 /* Does the next thing that the engine requests.  Returns false if nothing was left. */
 static bool carry_out_request(struct world *w, uint32_t agent)
 {
@@ -183,7 +178,7 @@ static bool carry_out_request(struct world *w, uint32_t agent)
         hang_up(w, a);
         a->engine_link = request->link;
         if (request->link != 0) {
-            a->link = link_dial(w, agent, request->link, replica_of(request->address));
+            a->link = link_dial(w, agent, request->link, request->address);
         }
         return true;
     }

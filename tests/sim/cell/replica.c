@@ -8,6 +8,7 @@
 
 #include "paxos/describe.h"
 #include "tests/sim/cell/build_level.h"
+#include "tests/sim/cell/forwarding.h"
 #include "tests/sim/cell/net.h"
 #include "tests/sim/checks/audit.h"
 #include "tests/sim/clients/operator.h"
@@ -156,7 +157,8 @@ static void after_turns(struct world *w, struct replica *r)
     if (r->turns++ % CHECK_EVERY == 0 && !w->plan.unchecked) {
         service_check(r->service); /* Slow, since it checks the whole state. */
     }
-    if (r->leaving && (service_idle(r->service) || w->now_us >= r->leave_deadline_us)) {
+    if (r->leaving && ((service_idle(r->service) && forwarding_is_drained(r)) ||
+                       w->now_us >= r->leave_deadline_us)) {
         replica_crash(w, r, /* dark= */ false);
     }
 }
@@ -182,6 +184,7 @@ static void turn(struct world *w, struct replica *r)
             service_turn(service_of(r), now_ms, w->now_us / WORLD_MS);
         paxos_status(service_paxos(r->service), now_ms, &r->status);
         audit_turned(w, r);
+        forwarding_turned(w, r);
         if (!execute_output(w, r, out)) {
             crash_in_turn(w, r);
             return;
@@ -531,6 +534,7 @@ void replica_crash(struct world *w, struct replica *r, bool dark)
                    r->allocated);
     }
     drop_backlog(r);
+    forwarding_crashed(r);
     disk_crash(w, &r->disk);
     audit_crashed(w, r);
     clock_freeze(&r->clock, w->now_us, /* frozen= */ false);

@@ -12,6 +12,7 @@
 #ifndef TESTS_SIM_CELL_REPLICA_H
 #define TESTS_SIM_CELL_REPLICA_H
 
+#include "lockd/core/forward.h"
 #include "lockd/core/service.h"
 #include "tests/sim/disk/disk.h"
 #include "tests/sim/world/clock.h"
@@ -53,6 +54,9 @@ struct replica {
     uint64_t set_members;        /* The number of its members when it was handed out. */
 
     struct paxos_status status; /* After the last turn. */
+
+    struct forward_view view;     /* These two belong to forwarding.c. */
+    struct forwarding *forwarded; /* A list. */
 };
 
 void replicas_start(struct world *w);

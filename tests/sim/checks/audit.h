@@ -35,6 +35,8 @@
  *     epoch        after a master's first entry, older masters' commands have no
  *                  effect, and its reads see that entry                     (G5)
  *     reply        each request gets one reply, and none after its end
+ *     forward      no link is forwarded, and no connection that has passed on a request
+ *                  gets another link
  *     addressed    a message has the right sender and receiver
  *     replay       a replica can load its tables and replay its log when it starts
  *

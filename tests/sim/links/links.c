@@ -5,7 +5,6 @@
 #include <sys/random.h>
 
 #include "tests/sim/checks/audit.h"
-#include "tests/sim/clients/workload.h"
 #include "tests/sim/links/links_internal.h"
 #include "tests/sim/world/sometimes.h"
 
@@ -127,13 +126,21 @@ static void step_lines(struct world *w, struct replica *r, uint64_t link, size_t
             return;
         }
         const struct wire_text line = {.data = from, .size = (size_t)(newline - from)};
+        const enum forwarding_verdict verdict =
+            forwarding_take(c->forwarding, (struct wire_text){from, line.size + 1});
+        if (verdict == FORWARDING_NOT_YET) {
+            return;
+        }
+        c->up.taken += line.size + 1;
+        if (verdict == FORWARDING_HANDLED) {
+            continue;
+        }
         struct wire_request request;
         struct wire_refusal refusal;
         if (!wire_parse_request(&w->links->memory, line, &request, &refusal)) {
             world_fail(w, "codec", "a client's line is refused: %s (%.*s)", refusal.detail,
                        (int)(line.size > 200 ? 200 : line.size), line.data);
         }
-        c->up.taken += line.size + 1;
         if (!odd_answer(w, link, &request)) {
             step_request(w, r, link, &request);
         }
@@ -143,9 +150,9 @@ static void step_lines(struct world *w, struct replica *r, uint64_t link, size_t
 
 void links_on_up(struct world *w, const struct event *event)
 {
-    const struct agent_link *c = link_at(w, event->a);
+    struct agent_link *c = link_at(w, event->a);
     struct replica *r = w->replicas[c->replica];
-    const uint64_t cut_us = workload_cut_until_us(w, c->replica);
+    const uint64_t cut_us = link_cut_until_us(w, c);
     if (c->replica_closed || c->silent) {
         return;
     }
@@ -156,6 +163,7 @@ void links_on_up(struct world *w, const struct event *event)
             link_reset(w, event->a);
         }
     } else if (!replica_postpone(w, r, event)) {
+        c->up.arrived = event->b > c->up.arrived ? event->b : c->up.arrived;
         step_lines(w, r, event->a, event->b);
     }
 }
@@ -261,6 +269,7 @@ void links_reply(struct world *w, struct replica *r, const struct service_reply 
     struct wire_reply wire;
     gateway_reply(l->gateways[r->index], reply, agent_principal(w, c->agent), &wire);
     wire.id = (struct wire_text){.data = q.id, .size = q.id_size};
+    forwarding_adapt_reply(c->forwarding, &wire);
     wire_print_reply(&l->buffer, &wire);
     if (!link_hold_reply(w, reply->client, reply->cached)) {
         link_send_down(w, reply->client);
@@ -309,6 +318,7 @@ void links_event(struct world *w, struct replica *r, const struct service_event 
     l->buffer.size = 0;
     struct wire_notification wire;
     gateway_event(l->gateways[r->index], event, agent_principal(w, c->agent), &wire);
+    forwarding_adapt_event(c->forwarding, &wire);
     wire_print_notification(&l->buffer, &wire);
     link_send_down(w, event->client);
     sometimes_if(c->held_reply.size > 0 && event->kind == SERVICE_EVENT_INVALIDATE,
@@ -389,6 +399,7 @@ void links_stop(struct world *w)
 {
     struct links *l = w->links;
     for (uint64_t i = 0; i < l->count; i++) {
+        forwarding_free(l->all[i].forwarding);
         free(l->all[i].up.data);
         free(l->all[i].down.data);
         wire_buffer_free(&l->all[i].held_reply);

@@ -18,13 +18,17 @@
 /* The lowest number of an agent's connection.  Other clients have lower numbers. */
 #define LINKS_FIRST (UINT64_C(1) << 40)
 
+/* The address of the front (cell/front.h). */
+#define LINKS_FRONT "front:1"
+
 struct links;
 
 void links_start(struct world *w);
 void links_stop(struct world *w);
 
-/* Connects an agent to a replica.  `number` is the agent's own number of the connection. */
-uint64_t link_dial(struct world *w, uint32_t agent, uint64_t number, uint32_t replica);
+/* Connects an agent to "rN:1", "unix:/rN" or LINKS_FRONT.  `number` is the agent's own number of
+ * the connection. */
+uint64_t link_dial(struct world *w, uint32_t agent, uint64_t number, const char *address);
 
 /* Call when the agent closes the connection or its process dies. */
 void link_close(struct world *w, uint64_t link);

@@ -4,6 +4,7 @@
  *
  *     links.c        requests, replies and events
  *     links_pipe.c   bytes, their delays and their losses
+ *     links_forward.c  the front, and the followers' links
  *     links_watch.c  checks of the events that each watch gets
  *     wrong_server.c          answers that don't come from this cell's replicas
  */
@@ -15,6 +16,7 @@
 #include "libclient/shared/wire/wire.h"
 #include "lockd/gateway/gateway.h"
 #include "tests/sim/agents/agents.h"
+#include "tests/sim/cell/forwarding.h"
 #include "tests/sim/links/links.h"
 #include "tests/sim/links/links_watch.h"
 
@@ -23,6 +25,7 @@ struct pipe {
     char *data;
     size_t size, capacity;
     size_t taken; /* Bytes that the receiver has read. */
+    size_t arrived; /* Bytes that it could read. */
     uint64_t last_at_us;
     uint64_t stalled_until_us;
     uint64_t slower_us; /* Added to every delay. */
@@ -56,6 +59,10 @@ struct agent_link {
     bool half_open;      /* The replica notices late that the agent has closed it. */
     bool slow;           /* The service was told that the agent reads too slowly. */
     bool was_slow;       /* `slow` was true at some time. */
+    bool unreachable;    /* The agent is behind the front, and has dialed another address. */
+    uint64_t client;     /* Of a follower's link, whose follower has the agent's part; else 0. */
+    uint64_t paused;     /* The link that isn't read until the agent has read more; or 0. */
+    struct forwarding *forwarding;
     struct pipe up, down;
     struct wire_buffer held_reply; /* Waits until an event has overtaken it. */
     struct link_watches watches;
@@ -68,6 +75,7 @@ struct links {
     struct agent_link *all; /* By number, from LINKS_FIRST. */
     uint64_t count, capacity;
     uint64_t last_tag;
+    uint32_t front_turn;
     uint64_t session_replies; /* Counts replies to requests of sessions. */
 
     /* Probabilities of faults, by what they are drawn for. */
@@ -99,6 +107,15 @@ static inline struct agent_link *link_at(struct world *w, uint64_t link)
 /* Draws how often connections fail in this world. */
 void links_draw(struct world *w, bool calm);
 
+/* Dials the connection that `c` describes.  `is_bound`: the listener forwards. */
+uint64_t link_open(struct world *w, struct agent_link c, bool is_bound);
+
+/* Event: the replica closes connection `a`. */
+void links_on_replica_closed(struct world *w, const struct event *event);
+
+/* The time until which the network holds back the connection's bytes. */
+uint64_t link_cut_until_us(const struct world *w, const struct agent_link *c);
+
 /* Sends the links' buffer to the agent. */
 void link_send_down(struct world *w, uint64_t link);
 
@@ -110,6 +127,10 @@ void link_release_reply(struct world *w, uint64_t link);
 
 /* Notifies the agent later that the connection broke. */
 void link_reset(struct world *w, uint64_t link);
+
+/* --------------------------------------------------------- links_forward.c */
+
+extern const struct forwarding_transport links_transport;
 
 /* ------------------------------------------------------------------- wrong_server.c */
 

@@ -23,7 +23,6 @@ enum {
 static void on_dialled(struct world *w, const struct event *event);
 static void on_down(struct world *w, const struct event *event);
 static void on_lost(struct world *w, const struct event *event);
-static void on_replica_closed(struct world *w, const struct event *event);
 
 void links_draw(struct world *w, bool calm)
 {
@@ -134,7 +133,28 @@ static void draw_link(struct links *l, struct agent_link *c)
     }
 }
 
-uint64_t link_dial(struct world *w, uint32_t agent, uint64_t number, uint32_t replica)
+uint64_t link_cut_until_us(const struct world *w, const struct agent_link *c)
+{
+    return c->client != 0 ? forwarding_link_blocked_until_us(c->forwarding)
+                          : workload_cut_until_us(w, c->replica);
+}
+
+/* A stopped agent doesn't stop its follower. */
+static uint64_t stopped_until_us(const struct world *w, const struct agent_link *c)
+{
+    return c->client != 0 ? 0 : agent_stopped_until_us(w, c->agent);
+}
+
+static void report_loss(struct world *w, const struct agent_link *c, const char *why)
+{
+    if (c->client != 0) {
+        forwarding_link_lost(c->forwarding);
+    } else {
+        agent_lost(w, c->agent, c->number, why);
+    }
+}
+
+uint64_t link_open(struct world *w, struct agent_link c, bool is_bound)
 {
     struct links *l = w->links;
     if (l->count == l->capacity) {
@@ -142,8 +162,9 @@ uint64_t link_dial(struct world *w, uint32_t agent, uint64_t number, uint32_t re
         l->all = sim_resize(l->all, l->capacity * sizeof *l->all);
     }
     const uint64_t link = LINKS_FIRST + l->count;
-    l->all[l->count++] =
-        (struct agent_link){.agent = agent, .replica = replica, .number = number};
+    c.forwarding = forwarding_new(w, w->replicas[c.replica], &links_transport, link, is_bound,
+                                  c.client != 0 ? link_at(w, c.client)->forwarding : NULL);
+    l->all[l->count++] = c;
     if (!w->healed) {
         draw_link(l, &l->all[l->count - 1]);
     }
@@ -156,18 +177,22 @@ static void on_dialled(struct world *w, const struct event *event)
 {
     struct agent_link *c = link_at(w, event->a);
     const struct replica *r = w->replicas[c->replica];
-    const uint64_t cut_us = workload_cut_until_us(w, c->replica);
+    const uint64_t cut_us = link_cut_until_us(w, c);
     if (c->agent_closed) {
         return;
     }
-    const uint64_t stopped_us = agent_stopped_until_us(w, c->agent);
+    const uint64_t stopped_us = stopped_until_us(w, c);
     if (cut_us > w->now_us || stopped_us > w->now_us) {
         world_at(w, cut_us > stopped_us ? cut_us : stopped_us, *event);
-    } else if (replica_is_up(r)) {
+    } else if (replica_is_up(r) && !c->unreachable) {
         c->run_id = r->run_id;
-        agent_connected(w, c->agent, c->number);
-    } else if (!r->dark) {
-        agent_lost(w, c->agent, c->number, "Connection refused");
+        if (c->client != 0) {
+            forwarding_link_connected(c->forwarding);
+        } else {
+            agent_connected(w, c->agent, c->number);
+        }
+    } else if (c->unreachable ? !w->plan.front.drops : !r->dark) {
+        report_loss(w, c, "Connection refused");
     }
 }
 
@@ -182,7 +207,7 @@ void link_reset(struct world *w, uint64_t link)
 static void on_lost(struct world *w, const struct event *event)
 {
     struct agent_link *c = link_at(w, event->a);
-    const uint64_t stopped_us = agent_stopped_until_us(w, c->agent);
+    const uint64_t stopped_us = stopped_until_us(w, c);
     if (c->agent_closed) {
         return;
     }
@@ -190,7 +215,7 @@ static void on_lost(struct world *w, const struct event *event)
         world_at(w, stopped_us, *event);
         return;
     }
-    agent_lost(w, c->agent, c->number, "Connection reset by peer");
+    report_loss(w, c, "Connection reset by peer");
 }
 
 void link_break(struct world *w, uint64_t link)
@@ -209,11 +234,11 @@ void link_close(struct world *w, uint64_t link)
             sometimes(end_unheard);
             at_us += rng_between(&w->links->rng, HALF_OPEN_US_MIN, HALF_OPEN_US_MAX);
         }
-        world_at(w, at_us, (struct event){.run = on_replica_closed, .a = link});
+        world_at(w, at_us, (struct event){.run = links_on_replica_closed, .a = link});
     }
 }
 
-static void on_replica_closed(struct world *w, const struct event *event)
+void links_on_replica_closed(struct world *w, const struct event *event)
 {
     struct agent_link *c = link_at(w, event->a);
     struct replica *r = w->replicas[c->replica];
@@ -221,6 +246,7 @@ static void on_replica_closed(struct world *w, const struct event *event)
         return;
     }
     c->replica_closed = true;
+    forwarding_closed(c->forwarding);
     while (c->pending_count > 0) {
         free(c->pending[--c->pending_count].watches);
     }
@@ -334,11 +360,30 @@ static void deliver(struct world *w, uint64_t link, uint64_t end)
     }
 }
 
+/* A follower reads its link only while it runs and its client keeps up, so the master notices
+ * a slow client. */
+static void deliver_to_follower(struct world *w, const struct event *event)
+{
+    struct agent_link *c = link_at(w, event->a), *client = link_at(w, c->client);
+    c->down.arrived = event->b > c->down.arrived ? event->b : c->down.arrived;
+    if (replica_postpone(w, w->replicas[client->replica], event)) {
+        return;
+    }
+    if (client->down.size - client->down.taken > w->links->unread_bytes_max) {
+        sometimes(forward_backpressure);
+        client->paused = event->a;
+        return;
+    }
+    forwarding_link_received(
+        c->forwarding, (struct wire_text){c->down.data + c->down.taken, event->b - c->down.taken});
+    c->down.taken = event->b;
+}
+
 static void on_down(struct world *w, const struct event *event)
 {
     struct agent_link *c = link_at(w, event->a);
-    const uint64_t cut_us = workload_cut_until_us(w, c->replica);
-    const uint64_t stopped_us = agent_stopped_until_us(w, c->agent);
+    const uint64_t cut_us = link_cut_until_us(w, c);
+    const uint64_t stopped_us = stopped_until_us(w, c);
     if (c->agent_closed || c->silent || event->b <= c->down.taken) {
         return;
     }
@@ -349,7 +394,16 @@ static void on_down(struct world *w, const struct event *event)
     if (c->slow) {
         world_at(w, w->now_us, (struct event){.run = links_on_unread_changed, .a = event->a});
     }
-    deliver(w, event->a, event->b);
+    if (c->paused != 0) {
+        const size_t arrived = link_at(w, c->paused)->down.arrived;
+        world_at(w, w->now_us, (struct event){.run = on_down, .a = c->paused, .b = arrived});
+        c->paused = 0;
+    }
+    if (c->client != 0) {
+        deliver_to_follower(w, event);
+    } else {
+        deliver(w, event->a, event->b);
+    }
 }
 
 /* ---------------------------------------------------------------------- healing */

@@ -218,6 +218,28 @@ void plan_choose_orders(struct plan *plan, uint64_t seed)
     plan->orders = seed % ORDERS_OF >= ORDERS_FROM;
 }
 
+/* Two seeds of five, which don't include those that cases.c names for a single scenario. */
+struct plan_front plan_draw_front(uint64_t seed)
+{
+    struct rng rng = {.state = seed ^ UINT64_C(0x66726f6e74)};
+    struct plan_front front = {.clients = 0};
+    if (seed % 5 % 2 == 1) {
+        front.clients = between(&rng, 1, (1U << AGENTS_MAX) - 1) | percent(&rng, 50);
+        front.balances = percent(&rng, 60);
+        front.forwards = true;
+        front.drops = percent(&rng, 50);
+    }
+    return front;
+}
+
+const char *plan_describe_front(const struct plan_front *front)
+{
+    static const char *const texts[2][2] = {
+        {", a mapped port", ", a mapped port that forwards"},
+        {", a load balancer", ", a load balancer to ports that forward"}};
+    return front->clients == 0 ? "" : texts[front->balances][front->forwards];
+}
+
 void plan_draw(struct plan *plan, struct rng *rng, enum plan_profile profile)
 {
     *plan = (struct plan){.firm = percent(rng, 50)};
@@ -265,7 +287,7 @@ const char *plan_describe(const struct plan *plan, char *text, size_t size)
     snprintf(text, size,
              "%u replicas%s, %s leases%s, %u clients; %s; delay %u-%u us, loss %u ppm, "
              "duplicates %u ppm%s%s%s; sync %u-%u us; turn %u us%s%s%s%s%s; cache leases of "
-             "%u ms%s%s%s%s%s%s%s; every %u ms:",
+             "%u ms%s%s%s%s%s%s%s%s; every %u ms:",
              plan->founders, plan->operate_every_us > 0 ? " and an operator" : "",
              plan->firm ? "firm" : "soft", plan->wild ? ", wild clocks" : "", plan->clients,
              plan->unbounded ? "unbounded: safety only"
@@ -288,7 +310,7 @@ const char *plan_describe(const struct plan *plan, char *text, size_t size)
              plan->old_level > 0 ? ", upgraded"
              : plan->first_admin ? ", a first administrator"
                                  : "",
-             plan->fault_every_us / 1000);
+             plan_describe_front(&plan->front), plan->fault_every_us / 1000);
     append_set(text, size, plan->faults, names, FAULTS);
     append_set(text, size, plan->disk_faults, disk_names, DISK_FAULTS);
     return text;

@@ -88,6 +88,14 @@ enum fault {
         FAULTS
 };
 
+/* The one address of some clients; see cell/front.h. */
+struct plan_front {
+    uint32_t clients; /* Those behind it, by bit; 0: there is no front. */
+    bool balances;    /* Round robin.  Otherwise it leads to one replica. */
+    bool forwards;    /* It leads to listeners that forward.  Otherwise the clients must ask. */
+    bool drops;       /* Connections to advertised addresses time out, and aren't refused. */
+};
+
 struct plan {
     uint32_t founders; /* 1, 3 or 5. */
     uint32_t replicas; /* With those that an operator may add. */
@@ -148,6 +156,7 @@ struct plan {
     uint32_t pipeline_max; /* Requests that a client has outstanding. */
     uint32_t timeout_us;
     uint32_t actors; /* Agents that follow a script; 0: a few agents that act at random. */
+    struct plan_front front;
 
     bool full;            /* Replicas use real stores. */
     uint32_t disk_faults; /* Set of enum disk_fault, by bit; in full mode only. */
@@ -181,6 +190,17 @@ void plan_draw_upgrade(struct plan *plan, uint64_t seed);
 
 /* Lets agents of some seeds use what needs PAXOS_LEVEL_EPHEMERAL.  Draws nothing. */
 void plan_choose_orders(struct plan *plan, uint64_t seed);
+
+/* Returns the front of a seed, which most seeds lack.  Has its own generator. */
+struct plan_front plan_draw_front(uint64_t seed);
+
+/* Returns a text that begins with a comma, or "". */
+const char *plan_describe_front(const struct plan_front *front);
+
+static inline bool plan_is_behind(const struct plan_front *front, uint32_t client)
+{
+    return (front->clients >> client & 1) != 0;
+}
 
 struct lease_limits plan_limits(const struct plan *plan);
 

@@ -276,6 +276,9 @@ static void draw(struct world *w, void *context)
     if (options->profile == PROFILE_SWARM && !options->full) {
         plan_draw_upgrade(&w->plan, w->seed);
     }
+    if (options->profile == PROFILE_SWARM && w->plan.old_level == 0) {
+        w->plan.front = plan_draw_front(w->seed);
+    }
     w->plan.lose_answer = options->profile == PROFILE_LOSE ? w->seed : 0;
     w->plan.full = options->full;
     if (options->full && options->profile == PROFILE_SWARM) {

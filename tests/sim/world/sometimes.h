@@ -17,6 +17,14 @@
     X(line_torn, "a connection breaks in the middle of a line")                                \
     X(bytes_single, "an answer is read byte by byte")                                          \
     X(end_unheard, "a replica notices only seconds later that a client has gone")              \
+    X(forward_redialed, "a follower dials the master again for a client")                      \
+    X(forward_link_held, "a link waits until its replica serves as master")                    \
+    X(forward_failed, "a replica gives up holding a connection")                               \
+    X(forward_link_ended, "a link breaks, and the follower closes its client's connection")    \
+    X(forward_refused, "a replica refuses a request on a dismissed connection")                \
+    X(forward_last_reply, "... and relays what the old master still sends")                    \
+    X(forward_stopping, "a follower dismisses a connection because it shuts down")             \
+    X(forward_backpressure, "a follower stops reading a link, because its client is slow")     \
     X(frame_replayed, "a duplicate of a frame arrives more than a second late")                \
     X(master_frozen, "a serving master is stopped together with its clock")                    \
     X(agent_frozen, "a client's machine is paused, and its clock stands still")                \

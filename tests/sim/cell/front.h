@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * front.h -- the one address at which some clients reach a cell: a load balancer, or a port that
+ * is mapped to one replica.  Those clients can't reach the addresses that the replicas advertise.
+ */
+#ifndef TESTS_SIM_CELL_FRONT_H
+#define TESTS_SIM_CELL_FRONT_H
+
+#include "tests/sim/cell/replica.h"
+
+/* Returns the replica that gets the next connection.  `turn` starts at 0 and belongs to the
+ * front.  A balancer passes over replicas whose process is down.  Both kinds pass over replicas
+ * that never recover, or their clients could make no progress. */
+static inline uint32_t front_choose(const struct world *w, const struct plan_front *front,
+                                    uint32_t *turn)
+{
+    for (uint32_t i = 0; i < w->plan.replicas; i++) {
+        *turn += front->balances;
+        const uint32_t index = (*turn + (front->balances ? 0 : i)) % w->plan.replicas;
+        if (!world_hurt(w, index) && (!front->balances || replica_is_up(w->replicas[index]))) {
+            return index;
+        }
+    }
+    return 0;
+}
+
+#endif
