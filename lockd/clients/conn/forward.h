@@ -40,7 +40,7 @@ struct conn_forward {
     struct conn *client, *link; /* NULL: it has ended, or there is none. */
     bool asked;                 /* The client has sent client.forward. */
     bool identified;            /* CONTROL_IDENTIFIED has passed. */
-    bool link_ended;            /* The link has ended after the master had accepted it. */
+    bool link_ended;            /* The link has ended, and no other one may follow. */
     /* Why the last link has failed.  WIRE_OK: none has. */
     enum wire_error error;
     char detail[WIRE_DETAIL_MAX];

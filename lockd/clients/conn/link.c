@@ -172,6 +172,7 @@ void conn_link_send_origin(struct conn *link)
         origin.credential = *c->credential;
     }
     if (!origin.local && getpeername(c->fd, (struct sockaddr *)&from.storage, &from.size) != 0) {
+        link->forward->link_ended = true; /* The client isn't read, so only this shows its reset. */
         conn_kill(link, "its client is gone");
     } else {
         if (!origin.local) {

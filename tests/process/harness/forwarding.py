@@ -53,8 +53,12 @@ def rest_of(connection: Connection) -> list[dict[str, Any]]:
         return messages
 
 
-def links(replica: Replica) -> int:
-    """The number of clients that the replica forwards, according to its metrics."""
+def metric(replica: Replica, name: str) -> int:
     with urllib.request.urlopen(f"http://{replica.http}/metrics", timeout=PATIENCE * 10) as page:
         lines = page.read().decode().splitlines()
-    return int(next(x for x in lines if x.startswith("lockd_connections_forwarded")).split()[1])
+    return int(next(x for x in lines if x.startswith(f"{name} ")).split()[1])
+
+
+def links(replica: Replica) -> int:
+    """The number of clients that the replica forwards, according to its metrics."""
+    return metric(replica, "lockd_connections_forwarded")

@@ -5,11 +5,12 @@ and what a client can cost."""
 import contextlib
 import json
 import socket
+import struct
 import threading
 import time
 
 from harness.cell import FIRM, STEADY, Cell
-from harness.forwarding import await_followers, forwarded, links, refusal, rest_of, start
+from harness.forwarding import await_followers, forwarded, links, metric, refusal, rest_of, start
 from harness.outcome import ok
 from harness.rpc import RpcError
 from harness.tap import PATIENCE, case, main, wait_for
@@ -226,6 +227,19 @@ def _():
             c.socket.shutdown(socket.SHUT_WR)
             holder.call("session.close", session=held, request=2)
             assert ["token" in message["result"] for message in rest_of(c)] == [True]
+
+
+@case("a client that resets its connection while it waits for a link gets no second one")
+def _():
+    with running(**FIRM) as (_cell, master, follower), follower.connect() as c:
+        master.pause()
+        c.request("client.forward")
+        wait_for("the link", lambda: links(follower) == 1)
+        c.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        c.close()
+        master.resume()
+        wait_for("the connection to end", lambda: metric(follower, "lockd_connections") == 0)
+        assert "client.not_forwarded" not in follower.log()
 
 
 @case("the master refuses bad lines, and the follower a line without an end")
