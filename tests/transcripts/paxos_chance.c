@@ -2,8 +2,10 @@
  *
  * Random tests of the cell that the transcripts use.
  *
- * Members are added and removed, logs are trimmed, replicas crash, and messages are late or
- * lost. After each step the invariants must hold, each slot must have a single value, and at
+ * Members are added, promoted and removed, logs are trimmed, replicas crash, and messages are
+ * late or lost.
+ *
+ * After each step the invariants must hold, each slot must have a single value, and at
  * most one replica may have a firm lease.  A replica that has confirmed a round must have
  * applied all that was acknowledged before the round.  In the end all faults stop, and the cell
  * must serve.  Then its master dies during a change of the members, and the others must serve
@@ -39,7 +41,9 @@ struct chance {
     struct rng rng;
     paxos_slot acknowledged; /* The highest slot, by any master. */
     struct reader_waiting read[CELL_MAX + 1];
+    bool has_read_replicas;
     uint32_t changes; /* Changes of the members, in all seeds. */
+    uint32_t promotions;
 };
 
 static uint32_t below(struct chance *c, uint32_t limit)
@@ -155,22 +159,35 @@ static void ask(struct chance *c)
     cluster_drain(&c->cluster, id);
 }
 
+static uint32_t count_without_read_replicas(const struct paxos_members *members)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < members->count; i++) {
+        count += !members->member[i].read_replica;
+    }
+    return count;
+}
+
 static void begin_change(struct chance *c, uint32_t id, uint32_t members_min)
 {
     if (id == 0) {
         return;
     }
     const bool adds = below(c, 2) == 0 && c->cluster.count < CELL_MAX;
+    const bool of_read_replica = c->has_read_replicas && below(c, 3) != 0;
     const struct paxos_change change = {
-        .type = adds ? PAXOS_ADD : PAXOS_REMOVE,
+        .type = adds ? (of_read_replica ? PAXOS_ADD_READ_REPLICA : PAXOS_ADD)
+                     : (of_read_replica ? PAXOS_PROMOTE : PAXOS_REMOVE),
         .id = (paxos_id)(adds ? c->cluster.count + 1 : anybody(c)),
         .address = "somewhere"};
     uint64_t number = 0;
     struct paxos *p = c->cluster.replica[id - 1].paxos;
-    const bool taken = (adds || status_of(c, id).members->count > members_min) &&
+    const uint32_t size = count_without_read_replicas(status_of(c, id).members);
+    const bool taken = (change.type != PAXOS_REMOVE || size > members_min) &&
                        paxos_change_members(p, c->cluster.now_ms, &change, &number) == PAXOS_OK;
     cluster_drain(&c->cluster, id);
     c->changes += taken;
+    c->promotions += taken && change.type == PAXOS_PROMOTE;
     if (taken && adds) {
         c->cluster.count++;
         cluster_wipe(&c->cluster, change.id, 0x1d00 + change.id, /* join= */ true);
@@ -288,6 +305,9 @@ static bool majority_runs(struct chance *c)
     uint32_t all[2] = {0}, running[2] = {0}; /* Voters, learners. */
     for (uint32_t i = 0; newest != NULL && i < newest->count; i++) {
         const struct paxos_member *member = &newest->member[i];
+        if (member->read_replica) {
+            continue;
+        }
         all[member->learner] += member->identity != 0;
         running[member->learner] +=
             member->identity != 0 && cluster_replica(&c->cluster, member->id) != NULL;
@@ -329,6 +349,7 @@ static void run(struct chance *c, uint64_t seed, struct text *out)
 {
     c->rng.state = seed;
     c->acknowledged = 0;
+    c->has_read_replicas = seed % 3 == 0;
     memset(c->read, 0, sizeof c->read);
     c->cluster.out = out;
     c->cluster.check_ms = below(c, 2) == 0 ? 0 : 1000;
@@ -365,8 +386,8 @@ int main(int argc, char **argv)
     for (int i = 0; i < PAXOS_NOTES; i++) {
         notes += chance.cluster.noted[i];
     }
-    printf("# %u changes of the members, %d of %d kinds of notes\n", chance.changes, notes,
-           PAXOS_NOTES);
+    printf("# %u changes of the members, %u promotions, %d of %d kinds of notes\n",
+           chance.changes, chance.promotions, notes, PAXOS_NOTES);
     printf("ok 1 - chance finds no fault\n");
     return 0;
 }

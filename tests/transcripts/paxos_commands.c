@@ -260,11 +260,15 @@ static void tell_rc(struct cluster *c, uint32_t id, enum paxos_rc rc)
     }
 }
 
-/* "add ID NEW", "remove ID OLD": replica ID gets the request. */
+/* "add ID NEW", "reader ID NEW", "promote ID READER", "remove ID OLD": replica ID gets the
+ * request.  "reader" adds a read replica. */
 static void do_change(struct cluster *c, struct arguments *a)
 {
     const uint32_t id = replica_at(c, a, 1);
-    struct paxos_change change = {.type = is_word(a, 0, "add") ? PAXOS_ADD : PAXOS_REMOVE,
+    struct paxos_change change = {.type = is_word(a, 0, "add")       ? PAXOS_ADD
+                                          : is_word(a, 0, "reader")  ? PAXOS_ADD_READ_REPLICA
+                                          : is_word(a, 0, "promote") ? PAXOS_PROMOTE
+                                                                     : PAXOS_REMOVE,
                                   .id = (paxos_id)number_at(a, 2)};
     if (a->wrong) {
         return;
@@ -326,9 +330,10 @@ static void do_members(struct cluster *c, struct arguments *a)
     for (uint32_t i = 0; i < s.members->count; i++) {
         const struct paxos_member *member = &s.members->member[i];
         text_put(c->out, " %u%s", member->id,
-                 member->identity == 0 ? " (awaited)"
-                 : member->learner     ? " (learner)"
-                                       : "");
+                 member->identity == 0  ? " (awaited)"
+                 : member->read_replica ? " (read replica)"
+                 : member->learner      ? " (learner)"
+                                        : "");
     }
     text_put(c->out, "%s\n", s.changing ? ", changing" : "");
 }
@@ -773,7 +778,8 @@ static const struct {
     {"remove", do_change},   {"transfer", do_transfer}, {"join", do_join},
     {"members", do_members}, {"build", do_build},       {"state", do_state},
     {"spoil", do_spoil},     {"copy", do_copy},         {"putback", do_put_back},
-    {"damage", do_damage},   {"short", do_short},
+    {"damage", do_damage},   {"short", do_short},       {"reader", do_change},
+    {"promote", do_change},
 };
 
 void cluster_command(void *context, char *line, struct text *out)

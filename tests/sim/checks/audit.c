@@ -100,6 +100,17 @@ static void check_members(struct world *w, const struct paxos_members *before,
         if (was != NULL && was->learner && !member->learner) {
             check_promoted(w, member);
         }
+        if (was != NULL && was->read_replica && !member->learner) {
+            world_fail(w, "members", "read replica %u gets a vote without a promotion", member->id);
+        }
+    }
+    for (uint32_t i = 0; i < before->count; i++) {
+        const struct paxos_member *was = &before->member[i], *member = member_of(next, was->id);
+        if (was->read_replica) {
+            sometimes_if(member == NULL, read_replica_removed);
+            sometimes_if(member != NULL && member->identity != was->identity, read_replica_joined);
+            sometimes_if(member != NULL && !member->read_replica, read_replica_promoted);
+        }
     }
 }
 

@@ -66,7 +66,8 @@ static uint32_t tie_breaker(const struct world *w)
     uint32_t set = 0;
     for (uint32_t i = 0; i < members->count; i++) {
         const struct paxos_member *member = &members->member[i];
-        set |= member->learner && member->identity != 0 ? UINT32_C(1) << (member->id - 1) : 0;
+        const bool counts = member->learner && !member->read_replica && member->identity != 0;
+        set |= counts ? UINT32_C(1) << (member->id - 1) : 0;
     }
     return __builtin_popcount(set) == 1 && __builtin_popcount(voting_members(w)) % 2 == 0 ? set
                                                                                           : 0;

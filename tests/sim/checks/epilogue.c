@@ -100,15 +100,16 @@ static struct replica *pick_follower(struct world *w)
     const struct paxos_members *members = audit_members(w);
     const struct replica *master = replica_master(w);
     struct replica *picked = NULL;
-    uint32_t well = 0;
+    uint32_t well = 0, size = 0; /* Without read replicas. */
     for (uint32_t i = 0; i < members->count; i++) {
         struct replica *r = w->replicas[members->member[i].id - 1];
         const bool good = replica_is_up(r) && !world_hurt(w, r->index);
-        well += good;
+        well += good && !members->member[i].read_replica;
+        size += !members->member[i].read_replica;
         picked = good && r != master && r->disk.applied_slot > 0 ? r : picked;
     }
     const bool compared = members->level >= PAXOS_LEVEL_DIGESTS;
-    return compared && 2 * (well - 1) > members->count && master != NULL ? picked : NULL;
+    return compared && 2 * (well - 1) > size && master != NULL ? picked : NULL;
 }
 
 static void play_rot(struct world *w)

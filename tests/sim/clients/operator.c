@@ -19,6 +19,7 @@ enum {
     DETECTED_MS = 3000,       /* A replica must have detected its old store by then. */
     ALL_RESTART_PERCENT = 50, /* Of the copies. */
     SAME_ID_PERCENT = 30,     /* Of lost stores; a new store gets the same id. */
+    READ_REPLICAS_ONE_IN = 4, /* Of the seeds. */
 };
 
 struct operator
@@ -46,6 +47,16 @@ static uint32_t member_set(const struct paxos_members *members, bool learners)
 static uint32_t all_members(const struct world *w)
 {
     return member_set(audit_members(w), /* learners= */ true);
+}
+
+static uint32_t read_replicas(const struct world *w)
+{
+    const struct paxos_members *members = audit_members(w);
+    uint32_t set = 0;
+    for (uint32_t i = 0; i < members->count; i++) {
+        set |= members->member[i].read_replica ? UINT32_C(1) << (members->member[i].id - 1) : 0;
+    }
+    return set;
 }
 
 static bool is_changing(const struct world *w)
@@ -87,13 +98,13 @@ bool operator_may_lose(const struct world *w, uint32_t index)
     const uint32_t left =
         ~(w->absent | w->hurt | nemesis_disk_damaged(w) | UINT32_C(1) << index);
     return audit_last(w) > 0 && (all >> index & 1) != 0 && !is_changing(w) &&
-           is_majority(left, all) &&
+           is_majority(left, all) && is_majority(left, all & ~read_replicas(w)) &&
            is_majority(left, member_set(audit_members(w), /* learners= */ false));
 }
 
 /* ------------------------------------------------------------------- requests */
 
-static void ask(struct world *w, enum operation op, uint32_t id)
+static void ask_for(struct world *w, enum operation op, uint32_t id, bool read_replica)
 {
     struct replica *master = replica_master(w);
     if (master == NULL || master->state != REPLICA_UP) {
@@ -107,19 +118,27 @@ static void ask(struct world *w, enum operation op, uint32_t id)
         .op = op,
         .principal = bytes_of(LEASE_ROOT, strlen(LEASE_ROOT)),
         .replica = (paxos_id)id,
+        .read_replica = read_replica,
         .address = bytes_of(address, op == OP_MEMBER_ADD ? strlen(address) : 0),
         .history_bytes = op == OP_CELL_CONFIGURE ? 1000 * (uint64_t)id : 0,
         .if_generation = LEASE_ANY,
         .if_instance = LEASE_ANY};
     if (w->tracing) {
         world_trace(w, WORLD_ITSELF, "operator", "%s %u",
-                    op == OP_MEMBER_ADD      ? "adds"
-                    : op == OP_MEMBER_REMOVE ? "removes"
-                    : op == OP_CELL_TRANSFER ? "hands over to"
-                                             : "sets history to KB",
+                    read_replica              ? "adds the read replica"
+                    : op == OP_MEMBER_ADD     ? "adds"
+                    : op == OP_MEMBER_PROMOTE ? "promotes"
+                    : op == OP_MEMBER_REMOVE  ? "removes"
+                    : op == OP_CELL_TRANSFER  ? "hands over to"
+                                              : "sets history to KB",
                     id);
     }
     replica_request(w, master, &request);
+}
+
+static void ask(struct world *w, enum operation op, uint32_t id)
+{
+    ask_for(w, op, id, /* read_replica= */ false);
 }
 
 void operator_reply(struct world *w, const struct service_reply *reply)
@@ -164,7 +183,7 @@ static void start_new_replica(struct world *w, uint32_t index)
     }
     hint->number = 0;
     hint->member[at].identity = identity;
-    hint->member[at].learner = false;
+    hint->member[at].learner = hint->member[at].read_replica = false;
     disk_stop(&r->disk);
     disk_start(w, &r->disk, index);
     disk_format(w, &r->disk, identity, &hard);
@@ -190,17 +209,35 @@ static bool add_replica(struct world *w)
 {
     const struct paxos_members *members = audit_members(w);
     const uint32_t index = members->id_max; /* The next id. */
-    if (index >= w->plan.replicas || members->count > w->plan.founders) {
+    const uint32_t size = members->count - (uint32_t)__builtin_popcount(read_replicas(w));
+    if (index >= w->plan.replicas || size > w->plan.founders) {
         return false;
     }
+    const bool read_replica =
+        w->seed % READ_REPLICAS_ONE_IN == 0 && chance_percent(&w->operator->rng, 70);
     const bool store_first = chance_percent(&w->operator->rng, 50);
     if (store_first && w->replicas[index]->disk.identity == 0) {
         start_new_replica(w, index);
     }
-    ask(w, OP_MEMBER_ADD, index + 1);
+    ask_for(w, OP_MEMBER_ADD, index + 1, read_replica);
     if (!store_first && w->replicas[index]->disk.identity == 0) {
         start_new_replica(w, index);
     }
+    return true;
+}
+
+/* Promotes or removes a read replica, if there is one that isn't lost. */
+static bool change_read_replica(struct world *w)
+{
+    const uint32_t well = read_replicas(w) & ~(w->absent | w->hurt | nemesis_disk_damaged(w));
+    if (well == 0 || !chance_percent(&w->operator->rng, 25)) {
+        return false;
+    }
+    const bool promotes = chance_percent(&w->operator->rng, 60);
+    if (!promotes && is_changing(w)) {
+        return false; /* It may just have been promoted. */
+    }
+    ask(w, promotes ? OP_MEMBER_PROMOTE : OP_MEMBER_REMOVE, (uint32_t)__builtin_ctz(well) + 1);
     return true;
 }
 
@@ -354,6 +391,9 @@ static void operate(struct world *w)
 {
     struct rng *rng = &w->operator->rng;
     if (chance_percent(rng, 60) && remove_lost(w)) {
+        return;
+    }
+    if (change_read_replica(w)) {
         return;
     }
     if (is_quiet(w) && chance_percent(rng, 40)) {

@@ -120,6 +120,9 @@
     X(sequencer_valid, "a sequencer is checked that is valid")                                 \
     X(snapshot_installed, "a replica installs another's snapshot")                             \
     X(member_added, "an operator adds a replica")                                              \
+    X(read_replica_joined, "a read replica joins the cell")                                    \
+    X(read_replica_promoted, "an operator promotes a read replica")                            \
+    X(read_replica_removed, "an operator removes a read replica")                              \
     X(member_removed, "an operator removes a replica")                                         \
     X(mastership_transferred, "an operator transfers the mastership")                          \
     X(cell_configured, "an operator changes a setting of the cell")                            \
