@@ -24,6 +24,11 @@
 #     reach the same state.  They use their newest certificate, CRL and audit log.
 #   - Clients and replicas stop cleanly, and no log shows a failed assertion or diverged states.
 #
+# Two of the four clients can't connect to a master, so followers must forward them: one asks for
+# that, and one uses a port that forwards (tests/process/chaos/gates.py).  The run fails unless both
+# have written while no master was within their reach.  Masters ignore them in runs with an even
+# seed, and refuse them in the others.
+#
 # A damaged TLS record ends its connection.  Only with --plain are single messages between replicas
 # damaged, repeated and lost.
 #

@@ -8,7 +8,7 @@ import pathlib
 import subprocess
 import time
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from chaos.history import Call, read_calls
 from harness.cell import Cell
@@ -56,13 +56,23 @@ class Program:
             raise AssertionError(f"{self.name} ended with {self.process.returncode}: {log[-500:]}")
 
 
+class Seat(NamedTuple):
+    """Where a client runs, and what it connects to."""
+
+    cell: Cell
+    host: str = ""
+    enter: Sequence[str] = ()  # The words before a command that is to run there.
+    endpoints: str = ""  # By default, the cell's replicas.
+
+
 class Client(Program):
     """Each start has a new number, and so a history of its own."""
 
-    def __init__(self, clients: Clients, cell: Cell, identity: Mapping[str, str]) -> None:
-        super().__init__("", clients.folder, clients.enter, identity=identity)
+    def __init__(self, clients: Clients, seat: Seat, identity: Mapping[str, str]) -> None:
+        super().__init__("", clients.folder, seat.enter, identity=identity)
         self.clients = clients
-        self.cell = cell
+        self.seat = seat
+        self.numbers: list[int] = []  # Of all its starts.
         self.start()
 
     def start(self) -> None:
@@ -71,28 +81,29 @@ class Client(Program):
         self.name = f"client-{self.number}"
         self.history = self.folder / f"{self.name}.out"
         clients.histories.append(self.history)
-        self.words = (CLIENT, clients.workload, self.cell.endpoints, self.number,
+        self.numbers.append(self.number)
+        endpoints = self.seat.endpoints or self.seat.cell.endpoints
+        self.words = (CLIENT, clients.workload, endpoints, self.number,
                       clients.seed * 1000 + self.number, *clients.numbers)
         super().start()
 
 
 class Clients:
-    """One client for each of `cells`.  In protected cells, every other one has a credential and a
+    """One client for each of `seats`.  In protected cells, every other one has a credential and a
     certificate without rights, and the others have the certificate of PRINCIPAL."""
 
     PRINCIPAL = "application"
 
-    def __init__(self, folder: pathlib.Path, workload: str, cells: Sequence[Cell], seed: int,
-                 enter: Sequence[str] = (), directories: int = 1, lease_ms: int = 12000,
-                 rest_ms: int = 0) -> None:
+    def __init__(self, folder: pathlib.Path, workload: str, seats: Sequence[Seat], seed: int,
+                 directories: int = 1, lease_ms: int = 12000, rest_ms: int = 0) -> None:
         self.folder = folder
         self.workload = workload
         self.seed = seed
-        self.enter = enter
         self.numbers = (directories, lease_ms, rest_ms)
         self.histories: list[pathlib.Path] = []  # Of all that ever ran, by their numbers.
-        identities = itertools.cycle((cells[0].identity(), cells[0].identity(self.PRINCIPAL)))
-        self.all = [Client(self, cell, identity) for cell, identity in zip(cells, identities)]
+        first = seats[0].cell
+        identities = itertools.cycle((first.identity(), first.identity(self.PRINCIPAL)))
+        self.all = [Client(self, seat, identity) for seat, identity in zip(seats, identities)]
 
     def kill(self) -> None:
         for client in self.all:

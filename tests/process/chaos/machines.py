@@ -15,6 +15,7 @@ from typing import Any
 from chaos.disk import Disk
 from chaos.net import Network
 from harness.cell import BAD_LOG, Cell, Replica
+from harness.forwarding import with_forwarding_port
 from harness.group import Group
 from harness.programs import BUILD
 from harness.rpc import CellClient, Closed, Connection, RpcError
@@ -50,7 +51,9 @@ class Machine(Replica):
         self.folder = self.disk.data
         self.local = f"unix:{self.folder}/lockd.sock"
         self.enter = self.site.network.enter(self.name)
-        self.site.network.add(self.name, self.host, cell.name, self.client, self.peer)
+        self.forwarding = f"{self.host}:{cell.port + 20 + number}"
+        self.site.network.add(self.name, self.host, cell.name, self.client, self.peer,
+                              self.forwarding)
         self.site.machines.append(self)
         self.busy = False  # A fault lasts that excludes others; the supervisor waits.
         self.paused = False
@@ -61,6 +64,9 @@ class Machine(Replica):
 
     def __repr__(self) -> str:
         return self.name
+
+    def config(self, **changes: Any) -> dict[str, Any]:
+        return with_forwarding_port(super().config(**changes), self.forwarding)
 
     def start(self, wait: bool = True, under: Sequence[str] = (), **options: Any) -> None:
         self.paused, self.excused, self.restart_at = False, self.failing, None
@@ -73,7 +79,8 @@ class Machine(Replica):
         self.lost = self.disk.lose_power(self.site.rng, lucky=0.0 if self.site.lying else None)
 
     def alive(self) -> bool:
-        return self.process is not None and self.process.poll() is None
+        process = self.process  # The thread of gates.py calls this too.
+        return process is not None and process.poll() is None
 
     def ready(self) -> bool:
         return self.alive() and self.ready_line is not None

@@ -66,7 +66,7 @@ class Moves(Run):
         self.group.form()
         for directory in range(DIRECTORIES):
             make_directory(self.group, directory, 0)
-        # One client knows only the root, and one only another cell.
+        # Two clients know only the root, and two only another cell.
         self.start_clients("moves", self.cells[:2], directories=DIRECTORIES,
                            lease_ms=4000 if self.options.tight else 30000)
 

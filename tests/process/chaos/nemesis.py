@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, NamedTuple, Optional
 
 from chaos.clients import Clients, Program
 from chaos.machines import Machine
+from chaos.net import CLIENT_HOSTS, LISTENED
 from harness import protection
 from harness.outcome import ok
 from harness.tap import PATIENCE
@@ -167,11 +168,14 @@ def kill_server(run: Run) -> Fault:
 
 
 def _link(run: Run, peers_only: bool = False) -> str:
-    """Picks a link within a cell, or else one from the clients or from another cell."""
+    """Picks a link within a cell, or else one from the clients or from another cell.  Links on
+    which a follower forwards a client are preferred."""
     peers = peers_only or run.rng.random() < 0.7
-    hosts = {"clients", *(replica.name for replica in run.replicas)}
-    return run.rng.choice([link.name for link in run.network.links
-                           if link.peers == peers and {link.source, link.target} <= hosts])
+    hosts = {*CLIENT_HOSTS, *(replica.name for replica in run.replicas)}
+    links = [link.name for link in run.network.links
+             if link.peers == peers and {link.source, link.target} <= hosts]
+    preferred = [name for name in run.network.forwarded().links if name in links]
+    return run.rng.choice(preferred if preferred and run.rng.random() < 0.5 else links)
 
 
 def _rule(run: Run, count: int = 3, damages: bool = False, **rule: int) -> Fault:
@@ -383,6 +387,9 @@ def replace(run: Run) -> Fault:
     ok(newcomer.lockd("init", "--join"))
     newcomer.start(wait=False)
     process: subprocess.Popen[bytes] | None = None
+    for client in run.clients.all:  # A port that forwards reveals no new addresses.
+        if client.seat.host == LISTENED and (stopped := _restart(client)):
+            stopped[1]()
 
     def repeat_command() -> bool:
         nonlocal process

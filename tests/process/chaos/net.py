@@ -18,9 +18,12 @@ from harness.tap import PATIENCE
 
 PROXY = BUILD / "tests" / "process" / "chaos" / "proxy"
 HUB = "10.77.255.1"
+# The hosts of clients; gates.py describes the last two.
+DIRECT, ASKING, LISTENED = CLIENT_HOSTS = ("clients", "asking", "listened")
 
 _TABLE = """
 table ip chaos {
+    set masters { type ipv4_addr; }
     chain lead { type nat hook prerouting priority dstnat; }
     chain inward { type filter hook prerouting priority raw; }
     chain outward { type filter hook postrouting priority 0; }
@@ -39,6 +42,7 @@ class Host(NamedTuple):
     cell: str | None  # None: it has only clients.
     client: str  # HOST:PORT
     peer: str
+    forwarding: str  # A port for clients that forwards all its connections.
 
 
 class Link(NamedTuple):
@@ -48,8 +52,17 @@ class Link(NamedTuple):
     peers: bool  # It leads to the port for replicas.
 
 
+class Forwarded(NamedTuple):
+    """About the connections that followers have opened for clients."""
+
+    connections: int
+    size: int  # In bytes.
+    hit: int  # By a fault of the proxy.
+    links: list[str]  # Those that carry one now.
+
+
 class Network:
-    """It begins with the host "clients"."""
+    """It begins with CLIENT_HOSTS."""
 
     def __init__(self, seed: int, tls: bool) -> None:
         must("ip", "-batch", "-", lines=["link set lo up", f"addr add {HUB}/32 dev lo"])
@@ -59,8 +72,10 @@ class Network:
         self.links: list[Link] = []
         self.listening: set[str] = set()  # Hosts whose process runs.
         self.narrowed: set[str] = set()
-        self.proxy = subprocess.Popen([PROXY, str(seed)], stdin=subprocess.PIPE, bufsize=0)
-        self.add("clients", self.new_address())
+        self.proxy = subprocess.Popen([PROXY, str(seed)], stdin=subprocess.PIPE,
+                                      stdout=subprocess.PIPE, bufsize=0)
+        for name in CLIENT_HOSTS:
+            self.add(name, self.new_address())
 
     def close(self) -> None:
         self.proxy.communicate(timeout=PATIENCE * 10)
@@ -71,6 +86,11 @@ class Network:
     def command(self, line: str) -> None:
         """Sends a command to proxy.c."""
         self.proxy.stdin.write(line.encode() + b"\n")
+
+    def forwarded(self) -> Forwarded:
+        self.command("count forwarded")
+        words = self.proxy.stdout.readline().decode().split()
+        return Forwarded(int(words[0]), int(words[1]), int(words[2]), words[3:])
 
     # ----------------------------------------------------------------- hosts
 
@@ -83,7 +103,7 @@ class Network:
         return ("nsenter", f"--net=/run/netns/{name}")
 
     def add(self, name: str, address: str, cell: str | None = None, client: str = "",
-            peer: str = "") -> None:
+            peer: str = "", forwarding: str = "") -> None:
         """Makes a host.  Within a cell, links lead to `peer`, and from elsewhere to `client`."""
         must("ip", "-batch", "-", lines=[
             f"netns add {name}", f"link add {name} type veth peer name eth0 netns {name}",
@@ -91,7 +111,7 @@ class Network:
         must("ip", "-n", name, "-batch", "-", lines=[
             "link set lo up", "link set eth0 up", f"addr add {address}/32 dev eth0",
             f"route add {HUB} dev eth0", f"route add default via {HUB} dev eth0"])
-        new = Host(name, cell, client, peer)
+        new = Host(name, cell, client, peer, forwarding)
         must("nft", "-f", "-", lines=[
             f"add chain ip chaos from_{name}", f"add chain ip chaos to_{name}",
             f"add rule ip chaos inward iifname {name} jump from_{name}",
@@ -105,13 +125,14 @@ class Network:
         link = Link(f"{source.name}-{target.name}", source.name, target.name,
                     source.cell == target.cell)
         here = f"{HUB}:{20000 + len(self.links)}"
-        there = target.peer if link.peers else target.client
+        dialed = target.peer if link.peers else target.client
+        there = target.forwarding if source.name == LISTENED else dialed
         self.links.append(link)
         self.command(f"link {link.name} {here} {there} "
                      f"{'frames' if link.peers or self.tls else 'bytes'}")
         if target.name in self.listening:
             self.command(f"up {link.name}")
-        address, port = there.split(":")
+        address, port = dialed.split(":")
         return (f"add rule ip chaos lead iifname {source.name} ip daddr {address} tcp dport {port} "
                 f"dnat to {here}")
 
@@ -121,6 +142,21 @@ class Network:
         for link in self.links:
             if link.target == name:
                 self.command(f"{'up' if running else 'down'} {link.name}")
+
+    def share_port(self, port: int) -> None:
+        """Makes a port on the loopback interface of DIRECT appear on the other clients' hosts."""
+        for name in (ASKING, LISTENED):
+            self.command(f"tunnel {name}-{port} /run/netns/{name} /run/netns/{DIRECT} {port}")
+
+    def bar_masters(self, silent: bool) -> None:
+        """Drops or refuses new connections from ASKING and LISTENED to those of set_masters()."""
+        match = f"iifname {{ {ASKING}, {LISTENED} }} ip daddr @masters tcp flags == syn"
+        must("nft", f"insert rule ip chaos inward {match} drop" if silent
+             else f"insert rule ip chaos lead {match} dnat to {HUB}:1")
+
+    def set_masters(self, addresses: Sequence[str]) -> None:
+        must("nft", "-f", "-", lines=["flush set ip chaos masters", *(
+            f"add element ip chaos masters {{ {address} }}" for address in addresses)])
 
     # ---------------------------------------------------------------- faults
 

@@ -4,16 +4,17 @@
 from __future__ import annotations
 
 import heapq
+import json
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from chaos import nemesis
 from chaos.clients import Program
+from chaos.net import DIRECT
 from chaos.run import STEP_S, Run
 from harness.programs import BUILD, run
 from harness.user import give_away
 
-CLIENTS = 3
 SERVER_PORT = 7000  # As in client/cell_locks.c.
 PENDING_SIZE = 512  # LINE_SIZE of client/client.h.
 
@@ -41,11 +42,12 @@ class OneCell(Run):
             replica.disk.set_faults(lies=1)
         (self.folder / "served").mkdir()
         give_away(BUILD, self.folder)
-        self.server = Program("server", self.folder, self.network.enter("clients"), [
+        self.server = Program("server", self.folder, self.network.enter(DIRECT), [
             BUILD / "libclient" / "fenced_files", *["--unfenced"] * unfenced, "served",
             SERVER_PORT])
         self.server.start()
-        self.start_clients("cell-unfenced" if unfenced else "cell", [cell] * CLIENTS,
+        self.network.share_port(SERVER_PORT)
+        self.start_clients("cell-unfenced" if unfenced else "cell", [cell],
                            rest_ms=50 if self.options.gentle else 4)
 
     def operate(self, steps: int) -> None:
@@ -66,6 +68,12 @@ class OneCell(Run):
             heapq.heappush(ends, (time.monotonic() + seconds, number, end))
             at += STEP_S * self.plan.uniform(0.3, 1.7)
         wait_until(max(ends)[0])
+
+    def writes(self, number: int) -> Iterator[tuple[int, int]]:
+        for line in self.clients.histories[number].read_bytes().split(b"\n")[:-1]:
+            call = json.loads(line)
+            if call.get("op") == "write" and call["outcome"] == "ok":
+                yield call["start"], call["end"]
 
     def check(self) -> tuple[bool, str]:
         """The verdict and the report of lockcheck.  Calls that were in progress when their client

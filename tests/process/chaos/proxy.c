@@ -11,13 +11,16 @@
  *     set NAME forth|back KEY=VALUE...        sets the faults of a direction; no key: none
  *     reset NAME                              resets all connections on both sides
  *     orphan NAME                             resets them on the far side only
+ *     tunnel NAME NET_HERE NET_THERE PORT     joins a loopback port of two network namespaces
+ *     count forwarded                         prints the three numbers of `forwarded`, and the
+ *                                             names of the links that carry such a connection
  *
  * `forth` is the direction from the side that connected to the side that accepted.  On a link
  * of `frames`, the bytes forth are frames of paxos/codec.h.  The proxy handles them one by one,
  * so it can lose, repeat or corrupt single frames; their checksums must detect a flipped bit.
  * If a connection of such a link has TLS, its records take the place of frames, in both
  * directions.  Other bytes have no checksum.  They are delayed, split, stalled and cut off, but
- * never changed.
+ * never changed.  That includes a plain connection on which a follower forwards a client.
  */
 #include <arpa/inet.h>
 #include <assert.h>
@@ -25,6 +28,7 @@
 #include <ev.h>
 #include <fcntl.h>
 #include <netinet/tcp.h>
+#include <sched.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -56,6 +60,8 @@ enum {
     HELD_MAX = 4 << 20, /* Buffered bytes of a flow before the proxy stops reading. */
     FRAME_MAX = 16 << 20,
     TLS_HANDSHAKE = 22, /* The first byte of a connection with TLS. */
+    FORWARDED_PLAIN = 'F', /* The first byte of a follower's connection for a client. */
+    FORWARDED_TLS = 'T',
     READ_SIZE = 1 << 16
 };
 
@@ -88,6 +94,7 @@ struct pipe {
     struct link *link;
     int near, far; /* Sockets; -1: closed. */
     bool used, tls;
+    bool forwards, hit; /* A follower has opened it for a client; a fault has hit it. */
     struct flow flows[2];
 };
 
@@ -95,6 +102,7 @@ struct link {
     struct link *next;
     char name[NAME_SIZE];
     struct sockaddr_in here, there;
+    int net_here, net_there; /* Descriptors of network namespaces. */
     bool frames;
     int listener;
     ev_io accepts;
@@ -104,6 +112,10 @@ struct link {
 
 static struct ev_loop *loop;
 static struct link *links;
+static int own_net;
+static struct {
+    unsigned long connections, bytes, hit;
+} forwarded;
 
 static __attribute__((noreturn)) void give_up(const char *what)
 {
@@ -126,6 +138,33 @@ static bool fault_occurs(unsigned long in_a_million)
 }
 
 /* ------------------------------------------------------------- connections */
+
+static int open_net(const char *path)
+{
+    const int net = open(path, O_RDONLY | O_CLOEXEC);
+    if (net < 0) {
+        give_up(path);
+    }
+    return net;
+}
+
+static int socket_in(int net)
+{
+    if (net != own_net && setns(net, CLONE_NEWNET) != 0) {
+        give_up("setns");
+    }
+    const int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0 || (net != own_net && setns(own_net, CLONE_NEWNET) != 0)) {
+        give_up("socket");
+    }
+    return fd;
+}
+
+static void count_hit(struct pipe *p)
+{
+    forwarded.hit += p->forwards && !p->hit;
+    p->hit = true;
+}
 
 static void flow_stop(struct flow *f)
 {
@@ -328,15 +367,29 @@ static void on_readable(struct ev_loop *l, ev_io *w, int events)
         }
         return;
     }
-    if (count > 0 && !f->pipe->used) {
-        f->pipe->used = true;
-        f->pipe->tls = bytes[0] == TLS_HANDSHAKE;
+    struct pipe *p = f->pipe;
+    size_t mark = 0; /* The byte before a follower's TLS records. */
+    if (count > 0 && !p->used) {
+        p->used = true;
+        p->forwards = link->frames && (bytes[0] == FORWARDED_PLAIN || bytes[0] == FORWARDED_TLS);
+        mark = p->forwards && bytes[0] == FORWARDED_TLS;
+        p->tls = bytes[0] == TLS_HANDSHAKE || mark > 0;
+        forwarded.connections += p->forwards;
+    }
+    if (mark > 0) {
+        append(f, bytes, mark);
+    }
+    forwarded.bytes += p->forwards ? (size_t)count : 0;
+    if (memcmp(&link->rules[f->way], &(struct rule){0}, sizeof(struct rule)) != 0) {
+        count_hit(p);
     }
     if (count == 0) {
         f->ended = true;
         ev_io_stop(l, w);
-    } else if (link->frames && (f->way == FORTH || f->pipe->tls)) {
-        gather_frames(f, bytes, (size_t)count);
+    } else if (link->frames && (p->tls || (f->way == FORTH && !p->forwards))) {
+        if ((size_t)count > mark) {
+            gather_frames(f, bytes + mark, (size_t)count - mark);
+        }
     } else {
         append(f, bytes, (size_t)count);
     }
@@ -373,10 +426,7 @@ static void on_accept(struct ev_loop *l, ev_io *w, int events)
     }
     struct pipe *p = allocate(sizeof(*p));
     p->near = near;
-    p->far = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (p->far < 0) {
-        give_up("socket");
-    }
+    p->far = socket_in(link->net_there);
     (void)setsockopt(near, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
     (void)setsockopt(p->far, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
     /* Failure shows when bytes are sent or received. */
@@ -394,9 +444,8 @@ static void link_up(struct link *link)
     if (link->listener >= 0) {
         return;
     }
-    link->listener = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (link->listener < 0 ||
-        setsockopt(link->listener, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) != 0 ||
+    link->listener = socket_in(link->net_here);
+    if (setsockopt(link->listener, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) != 0 ||
         bind(link->listener, (struct sockaddr *)&link->here, sizeof(link->here)) != 0 ||
         listen(link->listener, 256) != 0) {
         give_up(link->name);
@@ -418,6 +467,7 @@ static void link_down(struct link *link)
 static void link_reset(struct link *link)
 {
     while (link->pipes != NULL) {
+        count_hit(link->pipes);
         pipe_end(link->pipes, /* reset= */ true);
     }
 }
@@ -426,6 +476,7 @@ static void link_reset(struct link *link)
 static void link_orphan(struct link *link)
 {
     for (struct pipe *p = link->pipes; p != NULL; p = p->next) {
+        count_hit(p);
         flow_stop(&p->flows[FORTH]);
         flow_stop(&p->flows[BACK]);
         close_socket(&p->far, /* reset= */ true);
@@ -470,6 +521,32 @@ static struct sockaddr_in address_of(const char *host, unsigned port)
                                 .sin_addr.s_addr = inet_addr(host)};
 }
 
+static struct link *link_new(const char *name)
+{
+    struct link *link = allocate(sizeof(*link));
+    snprintf(link->name, sizeof(link->name), "%s", name);
+    link->net_here = link->net_there = own_net;
+    link->listener = -1;
+    link->next = links;
+    links = link;
+    return link;
+}
+
+static void tunnel_make(const char *name, char *words)
+{
+    char here[64], there[64];
+    unsigned port;
+    if (sscanf(words, "%63s %63s %u", here, there, &port) != 3) {
+        errno = EINVAL;
+        give_up(name);
+    }
+    struct link *link = link_new(name);
+    link->here = link->there = address_of("127.0.0.1", port);
+    link->net_here = open_net(here);
+    link->net_there = open_net(there);
+    link_up(link);
+}
+
 static void link_make(const char *name, char *words)
 {
     char here[64], there[64], kind[16];
@@ -479,14 +556,24 @@ static void link_make(const char *name, char *words)
         errno = EINVAL;
         give_up(name);
     }
-    struct link *link = allocate(sizeof(*link));
-    snprintf(link->name, sizeof(link->name), "%s", name);
+    struct link *link = link_new(name);
     link->here = address_of(here, here_port);
     link->there = address_of(there, there_port);
     link->frames = strcmp(kind, "frames") == 0;
-    link->listener = -1;
-    link->next = links;
-    links = link;
+}
+
+static void print_forwarded(void)
+{
+    printf("%lu %lu %lu", forwarded.connections, forwarded.bytes, forwarded.hit);
+    for (const struct link *link = links; link != NULL; link = link->next) {
+        for (const struct pipe *p = link->pipes; p != NULL; p = p->next) {
+            if (p->forwards) {
+                printf(" %s", link->name);
+            }
+        }
+    }
+    printf("\n");
+    fflush(stdout);
 }
 
 static void run_command(char *line)
@@ -499,6 +586,14 @@ static void run_command(char *line)
     }
     if (strcmp(verb, "link") == 0) {
         link_make(name, line + at);
+        return;
+    }
+    if (strcmp(verb, "tunnel") == 0) {
+        tunnel_make(name, line + at);
+        return;
+    }
+    if (strcmp(verb, "count") == 0) {
+        print_forwarded();
         return;
     }
     struct link *link = links;
@@ -549,6 +644,7 @@ int main(int argc, char **argv)
 {
     ev_io commands;
     srandom(argc > 1 ? (unsigned)strtoul(argv[1], NULL, 10) : 1);
+    own_net = open_net("/proc/self/ns/net");
     loop = ev_default_loop(0);
     ev_io_init(&commands, on_command, STDIN_FILENO, EV_READ);
     ev_io_start(loop, &commands);

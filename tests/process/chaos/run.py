@@ -13,6 +13,7 @@ from __future__ import annotations
 import abc
 import argparse
 import collections
+import itertools
 import pathlib
 import random
 import shutil
@@ -20,13 +21,15 @@ import ssl
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from chaos import nemesis
-from chaos.clients import Clients, Program
+from chaos.clients import Client, Clients, Program, Seat
+from chaos.gates import Gates
+from chaos.history import read_calls
 from chaos.machines import HostedGroup, Machine, Site
-from chaos.net import Network
+from chaos.net import ASKING, DIRECT, LISTENED, Network
 from harness import protection
 from harness.cell import STEADY, Cell
 from harness.programs import BUILD, LOCKCTL, environment
@@ -35,6 +38,7 @@ from harness.user import give_away
 
 STEP_S = 3.0  # From one step to the next, on average.
 LIMIT_S = 30  # For whatever must happen; wait_for() multiplies it.
+FORWARDED_WRITES_MIN = 10  # Of each client that must be forwarded.
 
 
 class Run(abc.ABC):
@@ -46,6 +50,7 @@ class Run(abc.ABC):
     STEPS: int
     STEPS_PER_RUN = 120
     clients: Clients
+    gates: Gates
 
     def __init__(self, options: argparse.Namespace, seed: int) -> None:
         self.options = options
@@ -104,9 +109,14 @@ class Run(abc.ABC):
             print(time.monotonic_ns(), text.strip(), file=file)  # The clock of the histories.
 
     def start_clients(self, workload: str, cells: Sequence[Cell], **options: int) -> None:
-        """Each client knows only one of `cells`."""
-        self.clients = Clients(self.folder, workload, cells, self.seed,
-                               enter=self.network.enter("clients"), **options)
+        """Starts four clients, two of which must be forwarded.  Each knows only one of `cells`."""
+        forwarded, silent = self.rng.sample((ASKING, LISTENED), 2), self.seed % 2 == 0
+        self.log(f"masters {'ignore' if silent else 'refuse'} the clients on {ASKING} and "
+                 f"{LISTENED}")
+        self.gates = Gates(self.network, self.cells, silent)
+        seats = [Seat(cell, host, self.network.enter(host))
+                 for cell, host in zip(itertools.cycle(cells), (DIRECT, DIRECT, *forwarded))]
+        self.clients = Clients(self.folder, workload, seats, self.seed, **options)
 
     def lockctl(self, *words: Any, master: Machine | None = None) -> subprocess.Popen[bytes]:
         """Starts a lockctl: as root at the local socket of `master`, or as the administrator."""
@@ -133,6 +143,7 @@ class Run(abc.ABC):
                 self.log(f"{replica} ended: {cause[:150]}")
         for program in filter(None, (*self.clients.all, self.server)):
             program.check()
+        assert not self.gates.thread.troubles, self.gates.thread.troubles[0]
         if self.replacing is not None and self.replacing():
             self.replacing = None
 
@@ -163,12 +174,43 @@ class Run(abc.ABC):
         self.until("progress of every client", lambda: all(
             client.history.stat().st_size > size + 5000 for client, size in sizes.items()))
 
+    # -------------------------------------------------------- forwarding
+
+    def writes(self, number: int) -> Iterator[tuple[int, int]]:
+        """The start and end of each successful write of the client with this number."""
+        return ((call.start, call.end)
+                for call in read_calls(number, self.clients.histories[number])
+                if call.kind in ("append", "transfer") and call.outcome == "ok")
+
+    def count_writes(self, client: Client) -> tuple[int, int]:
+        """Those that only a follower can have brought to a master, and all."""
+        shut = [self.gates.were_shut(*when)
+                for number in client.numbers for when in self.writes(number)]
+        return sum(shut), len(shut)
+
+    def prove_forwarding(self) -> None:
+        """Fails unless followers have forwarded the work of both kinds of client."""
+        for client in self.clients.all:
+            if (host := client.seat.host) != DIRECT:
+                self.until(f"forwarded writes of the client on {host}",
+                           lambda: self.count_writes(client)[0] >= FORWARDED_WRITES_MIN, every=0.5)
+                proven, total = self.count_writes(client)
+                self.log(f"the client on {host} made {proven} of its {total} writes while it "
+                         "could reach no master")
+        self.gates.check()
+        self.gates.stop()
+        links, size, hit, _ = self.network.forwarded()
+        assert links >= 2, f"followers have opened only {links} connections for clients"
+        self.log(f"followers opened {links} connections for clients, which carried "
+                 f"{size // 1024} KiB; faults of the proxy hit {hit}")
+
     # --------------------------------------------------------------- end
 
     def heal(self) -> None:
         self.log("no more faults")
         self.wait_whole()
         self.wait_for_progress()
+        self.prove_forwarding()
         self.clients.finish()
         self.inspect()
         self.wait_whole()
@@ -192,7 +234,9 @@ class Run(abc.ABC):
                             ignore=shutil.ignore_patterns("*.sock", "ballast", "filler"))
 
     def end_processes(self) -> None:
-        if hasattr(self, "clients"):  # start() may have failed.
+        if hasattr(self, "gates"):  # start() may have failed.
+            self.gates.stop()
+        if hasattr(self, "clients"):
             self.clients.kill()
         if self.server is not None:
             self.server.kill()

@@ -15,7 +15,7 @@ from typing import Any
 sys.dont_write_bytecode = True
 sys.path[0] = str(pathlib.Path(__file__).resolve().parents[1])
 
-from chaos.clients import Clients
+from chaos.clients import Clients, Seat
 from chaos.history import longest_probe_ms
 from group_bench.commits import measure_commits
 from harness.cell import Cell, elapsed
@@ -49,7 +49,7 @@ def pauses(files: int, size: int, moves: int) -> list[float]:
                              "content": "x" * size} for number in range(files)])
         group.form()
         times = []
-        clients = Clients(group.root.folder, "probe", [group.root], seed=1)
+        clients = Clients(group.root.folder, "probe", [Seat(group.root)], seed=1)
         for _ in range(moves):
             time.sleep(0.5)  # The stores finish with the last move.
             target, start = group.other("d0"), time.monotonic_ns()

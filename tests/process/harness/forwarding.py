@@ -28,6 +28,12 @@ def await_followers(cell: Cell) -> None:
     wait_for("all replicas to follow one master", agree)
 
 
+def with_forwarding_port(config: dict[str, Any], address: str) -> dict[str, Any]:
+    """Adds a port that is like the first one, but forwards all its connections."""
+    port = {"listen": address, "principal": config.get("principal", "local"), "forward": True}
+    return {**config, "listeners": [*config.get("listeners", ()), port]}
+
+
 def forwarded(replica: Replica, principal: str | None = None) -> Connection:
     """A connection that has asked the replica to forward it."""
     connection = replica.connect(principal=principal)
