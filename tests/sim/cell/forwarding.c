@@ -389,12 +389,3 @@ void forwarding_crashed(struct replica *r)
         (r->dark ? forwarding_closed : close_connection)(r->forwarded);
     }
 }
-
-bool forwarding_is_drained(const struct replica *r)
-{
-    const struct forwarding *f = r->forwarded;
-    while (f != NULL && f->client != NULL) {
-        f = f->next;
-    }
-    return f == NULL;
-}

@@ -62,6 +62,9 @@ void forwarding_turned(struct world *w, struct replica *r);
 void forwarding_crashed(struct replica *r);
 
 /* May a replica that is shutting down end? */
-bool forwarding_is_drained(const struct replica *r);
+static inline bool forwarding_is_drained(const struct replica *r)
+{
+    return r->forwarded == NULL;
+}
 
 #endif

@@ -16,7 +16,8 @@ static inline uint32_t front_choose(const struct world *w, const struct plan_fro
 {
     for (uint32_t i = 0; i < w->plan.replicas; i++) {
         *turn += front->balances;
-        const uint32_t index = (*turn + (front->balances ? 0 : i)) % w->plan.replicas;
+        const uint64_t skipped = *turn + (front->balances ? 0 : i);
+        const uint32_t index = (uint32_t)((w->seed + skipped) % w->plan.replicas);
         if (!world_hurt(w, index) && (!front->balances || replica_is_up(w->replicas[index]))) {
             return index;
         }

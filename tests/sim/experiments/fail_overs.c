@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "tests/sim/agents/agents_internal.h"
+#include "tests/sim/clients/operator.h"
 #include "tests/sim/experiments/latency_cell.h"
 #include "tests/sim/experiments/script.h"
 
@@ -22,6 +23,7 @@ enum {
     RESTART_MS_MAX = 100, /* Of a replica that is restarted at once. */
     HISTORY_BYTES = 20000,
     WITHIN_S = 30,
+    TRANSFER_WRITES = 60, /* One each millisecond, from shortly before a transfer. */
 };
 
 /* ------------------------------------------------------------------ the client */
@@ -141,6 +143,46 @@ static void kill_successor(struct world *w)
     replica_crash(w, behind_master(w), /* dark= */ false);
 }
 
+static void kill_master_and_lock(struct world *w)
+{
+    replica_crash(w, master_of(w), /* dark= */ false);
+    script_call(w, &(struct script_step){.verb = SCRIPT_ACQUIRE});
+    await_answer(w);
+}
+
+/* Every write must succeed, although the client can't repeat one whose outcome is unknown. */
+static void transfer_during_writes(struct world *w)
+{
+    const uint32_t first = w->agents->calls_count + 1;
+    const struct replica *old = master_of(w);
+    for (uint32_t i = 0; i < TRANSFER_WRITES; i++) {
+        if (i == TRANSFER_WRITES / 10) {
+            operator_transfer(w, 0);
+        }
+        script_call(w, &(struct script_step){.verb = SCRIPT_PUT, .alone = true});
+        calm_run_for(w, 1);
+    }
+    await_answer(w);
+    for (uint32_t i = first; i <= w->agents->calls_count; i++) {
+        if (w->agents->calls[i].rc != LOCKD_OK) {
+            world_fail(w, "script", "call %u returned `%s' in a planned transfer", i,
+                       lockd_strerror(w->agents->calls[i].rc));
+        }
+    }
+    if (master_of(w) == old) {
+        world_fail(w, "script", "the master has not changed");
+    }
+}
+
+static void transfer_with_lock(struct world *w)
+{
+    script_call(w, &(struct script_step){.verb = SCRIPT_ACQUIRE});
+    await_answer(w);
+    transfer_during_writes(w);
+    script_call(w, &(struct script_step){.verb = SCRIPT_RELEASE});
+    await_answer(w);
+}
+
 static const struct death {
     const char *name;
     uint32_t replicas;
@@ -160,12 +202,25 @@ static const struct death {
     {"the master's machine is lost", 5, 700, lose_machine, NULL},
 };
 
-enum { DEATHS = sizeof deaths / sizeof *deaths };
+/* The same, for a client behind a load balancer. */
+static const struct balanced_death {
+    struct death death;
+    bool forwards; /* As in struct plan_front. */
+} balanced_deaths[] = {
+    {{"ports that forward: the master is killed", 3, 300, kill_master_and_lock, NULL}, true},
+    {{"... hands over during 60 ms of writes", 3, 400, transfer_with_lock, NULL}, true},
+};
+
+enum {
+    DIRECT_DEATHS = sizeof deaths / sizeof *deaths,
+    DEATHS = DIRECT_DEATHS + sizeof balanced_deaths / sizeof *balanced_deaths,
+};
 
 /* ------------------------------------------------------------------------ runs */
 
 struct trial {
     const struct death *death;
+    struct plan_front front;
     uint64_t gap_us;
 };
 
@@ -184,6 +239,7 @@ static void set(struct world *w, void *context)
         .timeout_us = WORLD_SECOND,
         .history_bytes = HISTORY_BYTES,
         .actors = 1,
+        .front = trial->front,
     };
 }
 
@@ -211,12 +267,18 @@ static void live(struct world *w, void *context)
  * a gap is too long. */
 static bool run_death(uint32_t number, uint64_t first, uint64_t last, bool tracing)
 {
-    const struct death *death = &deaths[number - 1];
+    const struct balanced_death *balanced =
+        number > DIRECT_DEATHS ? &balanced_deaths[number - 1 - DIRECT_DEATHS] : NULL;
+    const struct death *death = balanced != NULL ? &balanced->death : &deaths[number - 1];
+    const struct plan_front front = {.clients = balanced != NULL,
+                                     .balances = true,
+                                     .forwards = balanced != NULL && balanced->forwards,
+                                     .drops = true};
     const uint32_t count = (uint32_t)(last - first + 1);
     uint64_t *gaps_us = sim_allocate(count * sizeof *gaps_us);
     uint32_t worst = 0;
     for (uint32_t i = 0; i < count; i++) {
-        struct trial trial = {.death = death};
+        struct trial trial = {.death = death, .front = front};
         struct run_result result;
         run_world(first + i, tracing, &(struct play){set, live, &trial}, &result);
         if (!result.good) {

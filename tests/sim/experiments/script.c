@@ -136,8 +136,8 @@ static void call_file(struct world *w, uint32_t agent, const struct script_step 
         .if_instance = WIRE_ANY,
     };
     agent_call_begun(w, engine_call(a->engine, agent_now_ms(w, a),
-                                    puts || makes ? a->seats[0].session : NULL, &request,
-                                    TIMEOUT_MS, agent_call_done, context));
+                                    (puts || makes) && !s->alone ? a->seats[0].session : NULL,
+                                    &request, TIMEOUT_MS, agent_call_done, context));
 }
 
 static struct wire_text wire_text_of(const char *text)
@@ -468,6 +468,7 @@ void script_plan(struct plan *plan, const struct scenario *scenario)
         .log_bytes = scenario->log_bytes,
         .log_suffices = scenario->log_bytes == 0 && scenario->replicas == 0,
         .actors = SCRIPT_DIRECTOR,
+        .front = scenario->front,
     };
 }
 

@@ -61,6 +61,7 @@ struct script_step {
     uint32_t wait_ms; /* After the end of the previous step. */
     uint32_t name, number, ms, delay_ms;
     enum lockd_rc expect;
+    bool alone; /* SCRIPT_PUT: without the session. */
     bool async; /* The next step doesn't wait until this one ends. */
 };
 
@@ -74,6 +75,7 @@ struct scenario {
     uint32_t keepalives_busy; /* As in plan.h. */
     uint32_t log_bytes;       /* As in plan.h. */
     uint32_t replicas;        /* With those added later; 0: only the three founders. */
+    struct plan_front front;  /* As in plan.h. */
     struct script_step steps[SCRIPT_STEPS_MAX];
 };
 

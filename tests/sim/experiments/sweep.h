@@ -34,7 +34,7 @@ int digraphs_run(const struct sweep_options *options);
 
 /* --------------------------------------------------------- sweep_scenarios.c */
 
-enum { SCENES = 27 };
+enum { SCENES = 28 };
 extern const struct scenario sweep_scenarios[SCENES];
 
 /* ------------------------------------------------------------------- sweep.c */

@@ -249,5 +249,16 @@ const struct scenario sweep_scenarios[SCENES] = {
         AGENT(0, SCRIPT_COMMIT, .name = FILE_P),
         AGENT(0, SCRIPT_RELEASE),
         AGENT(0, SCRIPT_COMMIT, .name = FILE_P, .expect = LOCKD_E_NOT_HELD)}},
+    {"a lock is handed over through a load balancer", .clients = 1,
+     .front = {.clients = 3, .balances = true, .forwards = true}, .steps = {
+        AGENT(0, SCRIPT_OPEN_SESSION, .ms = LEASE_MS),
+        AGENT(1, SCRIPT_OPEN_SESSION, .ms = LEASE_MS),
+        AGENT(0, SCRIPT_ACQUIRE, .name = LOCK),
+        AGENT_BARRIER(0, 1),
+        AGENT_BARRIER(1, 1),
+        COUNTED_FROM(1),
+        AGENT(1, SCRIPT_ACQUIRE, .name = LOCK),
+        DIRECTOR(SCRIPT_TRANSFER, .wait_ms = 10),
+        AGENT(0, SCRIPT_RELEASE, .wait_ms = 12)}},
 };
 /* clang-format on */

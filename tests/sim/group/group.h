@@ -60,6 +60,7 @@ struct group_plan {
     uint32_t storms;       /* How often all clients compete for the hot accounts. */
     uint32_t workloads;    /* Mask of the enabled workloads (enum work). */
     bool large_files; /* One directory is so large that its migration needs several pieces. */
+    struct plan_front front; /* Of each cell.  For its users all addresses lead there. */
     bool measuring;   /* The run measures performance, and skips the ledger's checks. */
 
     bool mover_faults; /* Movers are killed and stopped; orders are lost, late and repeated. */
@@ -252,6 +253,7 @@ struct tcp_client {
     void (*connected)(struct group *g, uint32_t who, uint64_t what);
     void (*received)(struct group *g, uint32_t who, uint64_t what, struct wire_text data);
     void (*lost)(struct group *g, uint32_t who, uint64_t what, const char *why);
+    bool uses_front; /* The plan's front applies to `who`. */
     const char *principal;
     unsigned actor; /* The actor in trace lines; `who` is added to it. */
 };

@@ -99,6 +99,8 @@ static void draw(struct group *g, void *context)
                        : 0;
     if (options->profile == PROFILE_SWARM) {
         draw_faults(g);
+        plan->front = plan_draw_front(g->world.seed);
+        plan->front.forwards = true;
     }
     cells_init(g);
     /* Some runs have no nemesis, because only then does faults.c know when each fault ends. */
@@ -117,8 +119,9 @@ static void describe(const struct group_plan *plan, char *text, size_t size)
     };
     size_t length = (size_t)snprintf(
         text, size,
-        "%u cells, %u clients, %u operators; delay %u-%u us; faults:%s%s%s%s%s%s; work:%s",
-        plan->cells, plan->users, plan->operators, plan->delay_us_min, plan->delay_us_max,
+        "%u cells, %u clients, %u operators%s; delay %u-%u us; faults:%s%s%s%s%s%s; work:%s",
+        plan->cells, plan->users, plan->operators, plan_describe_front(&plan->front),
+        plan->delay_us_min, plan->delay_us_max,
         plan->mover_faults ? " movers" : "", plan->user_faults ? " clients" : "",
         plan->cell_faults ? " cells" : "", plan->link_faults ? " links" : "",
         plan->ends_sessions ? " endings" : "", plan->losses > 0 ? " losses" : "",

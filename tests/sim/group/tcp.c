@@ -4,6 +4,8 @@
  * and pass through the daemon's wire code and gateway.
  */
 #include "lockd/gateway/gateway.h"
+#include "tests/sim/cell/forwarding.h"
+#include "tests/sim/cell/front.h"
 #include "tests/sim/clients/operator.h"
 #include "tests/sim/group/group.h"
 
@@ -13,7 +15,7 @@ enum { STALL_US_MAX = 3000000, TRACED_MAX = 900 };
  * arrived. */
 struct stream {
     struct wire_buffer bytes;
-    size_t taken;
+    size_t taken, arrived;
     uint64_t last_at_us;
 };
 
@@ -34,6 +36,8 @@ struct connection {
     uint64_t run_id; /* Identifies the replica's process; 0 until connected. */
     bool client_closed, replica_closed;
     bool broken; /* Nothing more reaches the client. */
+    bool is_link; /* A follower has the client's part. */
+    struct forwarding *forwarding;
     struct stream up, down;
     struct unanswered *unanswered;
     uint32_t unanswered_count;
@@ -45,8 +49,11 @@ struct tcp {
     uint64_t last_tag;
     struct gateway *gateways[CELLS_MAX][CELL_REPLICAS_MAX];
     uint64_t busy_until_us[CELLS_MAX][CELL_REPLICAS_MAX];
+    uint32_t front_turns[CELLS_MAX];
     struct wire_memory memory;
 };
+
+static const struct forwarding_transport transport;
 
 static struct connection *connection_at(struct group *g, uint64_t number)
 {
@@ -68,7 +75,8 @@ static bool is_blocked(struct world *w, const struct connection *c, const struct
                        bool to_client)
 {
     const uint64_t until_us =
-        c->client->blocked_until_us(group_of(w), c->who, c->cell->index, to_client);
+        c->is_link ? forwarding_link_blocked_until_us(c->forwarding)
+                   : c->client->blocked_until_us(group_of(w), c->who, c->cell->index, to_client);
     if (until_us > w->now_us) {
         world_at(w, until_us, *event);
     }
@@ -90,7 +98,12 @@ static void trace_line(struct group *g, const struct connection *c, const char *
 static void on_reset(struct world *w, const struct event *event)
 {
     struct connection *c = connection_at(group_of(w), event->a);
-    if (!c->client_closed && !is_blocked(w, c, event, /* to_client= */ true)) {
+    if (c->client_closed || is_blocked(w, c, event, /* to_client= */ true)) {
+        return;
+    }
+    if (c->is_link) {
+        forwarding_link_lost(c->forwarding);
+    } else {
         c->client->lost(group_of(w), c->who, c->what,
                         c->run_id == 0 ? "Connection refused" : "Connection reset by peer");
     }
@@ -110,8 +123,12 @@ static void on_down(struct world *w, const struct event *event)
     if (!c->client_closed && event->b > from &&
         !is_blocked(w, c, event, /* to_client= */ true)) {
         c->down.taken = event->b;
-        c->client->received(group_of(w), c->who, c->what,
-                            (struct wire_text){c->down.bytes.data + from, event->b - from});
+        const struct wire_text data = {c->down.bytes.data + from, event->b - from};
+        if (c->is_link) {
+            forwarding_link_received(c->forwarding, data);
+        } else {
+            c->client->received(group_of(w), c->who, c->what, data);
+        }
     }
 }
 
@@ -168,6 +185,7 @@ void tcp_reply(struct world *w, struct replica *r, const struct service_reply *r
     struct wire_reply wire;
     gateway_reply(gateway_of(c), reply, c->client->principal, &wire);
     wire.id = (struct wire_text){c->unanswered[at].id, c->unanswered[at].size};
+    forwarding_adapt_reply(c->forwarding, &wire);
     wire_print_reply(&c->down.bytes, &wire);
     c->unanswered[at] = c->unanswered[--c->unanswered_count];
     send_down(group_of(w), c, from);
@@ -179,6 +197,7 @@ void tcp_event(struct world *w, struct replica *r, const struct service_event *e
     const size_t from = c->down.bytes.size;
     struct wire_notification wire;
     gateway_event(gateway_of(c), event, c->client->principal, &wire);
+    forwarding_adapt_event(c->forwarding, &wire);
     wire_print_notification(&c->down.bytes, &wire);
     send_down(group_of(w), c, from);
 }
@@ -224,11 +243,20 @@ static void on_up(struct world *w, const struct event *event)
             reset(g, c);
         }
     } else if (!replica_postpone(w, c->replica, event)) {
+        c->up.arrived = event->b > c->up.arrived ? event->b : c->up.arrived;
         while (c->up.taken < event->b && r->run_id == c->run_id) {
             const char *from = c->up.bytes.data + c->up.taken;
             const char *end = memchr(from, '\n', event->b - c->up.taken);
-            c->up.taken += (size_t)(end - from) + 1;
-            pass_line(g, c, (struct wire_text){from, (size_t)(end - from)});
+            const size_t size = (size_t)(end - from);
+            const enum forwarding_verdict verdict =
+                forwarding_take(c->forwarding, (struct wire_text){from, size + 1});
+            if (verdict == FORWARDING_NOT_YET) {
+                return;
+            }
+            c->up.taken += size + 1;
+            if (verdict == FORWARDING_FOR_SERVICE) {
+                pass_line(g, c, (struct wire_text){from, size});
+            }
         }
     }
 }
@@ -267,28 +295,48 @@ static void on_dialled(struct world *w, const struct event *event)
     }
     if (replica_is_up(c->replica)) {
         c->run_id = c->run_id == 0 ? c->replica->run_id : c->run_id;
-        c->client->connected(group_of(w), c->who, c->what);
+        if (c->is_link) {
+            forwarding_link_connected(c->forwarding);
+        } else {
+            c->client->connected(group_of(w), c->who, c->what);
+        }
     } else if (!c->replica->dark) {
         on_reset(w, event);
     }
 }
 
-uint64_t tcp_dial(struct group *g, const struct tcp_client *client, uint32_t who, uint64_t what,
-                  const struct cell *c, uint32_t replica)
+/* `forwarded` is the connection whose link this is, or NULL. */
+static uint64_t open_connection(struct group *g, struct connection c, bool is_bound,
+                                struct forwarding *forwarded)
 {
     struct tcp *t = g->tcp;
     struct connection *made = sim_allocate(sizeof *made);
-    *made = (struct connection){.client = client,
-                                .who = who,
-                                .what = what,
-                                .number = ++t->count,
-                                .cell = &g->cells[c->index],
-                                .replica = c->world.replicas[replica]};
+    *made = c;
+    made->number = ++t->count;
+    made->is_link = forwarded != NULL;
+    made->forwarding =
+        forwarding_new(&c.cell->world, c.replica, &transport, made->number, is_bound, forwarded);
     t->all = sim_resize(t->all, t->count * sizeof(struct connection *));
     t->all[t->count - 1] = made;
     group_after(g, 2 * draw_between(g, g->plan.delay_us_min, g->plan.delay_us_max),
                 (struct event){.run = on_dialled, .a = made->number});
     return made->number;
+}
+
+uint64_t tcp_dial(struct group *g, const struct tcp_client *client, uint32_t who, uint64_t what,
+                  const struct cell *c, uint32_t replica)
+{
+    const bool is_behind = client->uses_front && plan_is_behind(&g->plan.front, who);
+    if (is_behind) {
+        replica = front_choose(&c->world, &g->plan.front, &g->tcp->front_turns[c->index]);
+    }
+    return open_connection(g,
+                           (struct connection){.client = client,
+                                               .who = who,
+                                               .what = what,
+                                               .cell = &g->cells[c->index],
+                                               .replica = c->world.replicas[replica]},
+                           /* is_bound= */ is_behind, /* forwarded= */ NULL);
 }
 
 static void free_buffers(struct connection *c)
@@ -299,6 +347,17 @@ static void free_buffers(struct connection *c)
     c->unanswered = NULL;
 }
 
+static void close_at_replica(struct world *w, struct connection *c)
+{
+    struct replica *r = c->replica;
+    const bool was_open = !c->replica_closed;
+    c->replica_closed = true;
+    forwarding_closed(c->forwarding);
+    if (was_open && replica_is_up(r) && r->run_id == c->run_id) {
+        replica_forget(w, r, c->number);
+    }
+}
+
 static void on_closed(struct world *w, const struct event *event)
 {
     struct connection *c = connection_at(group_of(w), event->a);
@@ -306,11 +365,8 @@ static void on_closed(struct world *w, const struct event *event)
     if (is_blocked(w, c, event, /* to_client= */ false) || replica_postpone(w, r, event)) {
         return;
     }
-    c->replica_closed = true;
     free_buffers(c);
-    if (replica_is_up(r) && r->run_id == c->run_id) {
-        replica_forget(w, r, c->number);
-    }
+    close_at_replica(w, c);
 }
 
 void tcp_close(struct group *g, uint64_t connection)
@@ -321,6 +377,58 @@ void tcp_close(struct group *g, uint64_t connection)
     world_at(&c->cell->world, arrival_us(g, &c->up, 0),
              (struct event){.run = on_closed, .a = connection});
 }
+
+/* --------------------------------------------------------------- forwarding */
+
+static uint64_t dial_link(struct world *w, uint64_t client, uint32_t master)
+{
+    const struct connection *c = connection_at(group_of(w), client);
+    return open_connection(
+        group_of(w),
+        (struct connection){
+            .client = c->client, .who = c->who, .cell = c->cell, .replica = w->replicas[master]},
+        /* is_bound= */ false, c->forwarding);
+}
+
+static void relay_up(struct world *w, uint64_t link, struct wire_text line)
+{
+    tcp_send(group_of(w), link, line, /* late_us= */ 0);
+}
+
+static void hang_up(struct world *w, uint64_t link)
+{
+    tcp_close(group_of(w), link);
+}
+
+static void relay_down(struct world *w, uint64_t connection, struct wire_text line)
+{
+    struct connection *c = connection_at(group_of(w), connection);
+    const size_t from = c->down.bytes.size;
+    wire_append(&c->down.bytes, line.data, line.size);
+    send_down(group_of(w), c, from);
+}
+
+static void resume(struct world *w, uint64_t connection)
+{
+    const size_t arrived = connection_at(group_of(w), connection)->up.arrived;
+    world_at(w, w->now_us, (struct event){.run = on_up, .a = connection, .b = arrived});
+}
+
+static void end_connection(struct world *w, uint64_t connection)
+{
+    struct connection *c = connection_at(group_of(w), connection);
+    reset(group_of(w), c);
+    close_at_replica(w, c);
+}
+
+static const struct forwarding_transport transport = {.dial = dial_link,
+                                                      .send_up = relay_up,
+                                                      .hang_up = hang_up,
+                                                      .send_down = relay_down,
+                                                      .resume = resume,
+                                                      .close = end_connection};
+
+/* --------------------------------------------------------------------- life */
 
 static const char *client_address(void *context, paxos_id replica, const char *principal)
 {
@@ -350,6 +458,7 @@ void tcp_stop(struct group *g)
     struct tcp *t = g->tcp;
     for (uint64_t i = 0; i < t->count; i++) {
         free_buffers(t->all[i]);
+        forwarding_free(t->all[i]->forwarding);
         free(t->all[i]);
     }
     for (uint32_t i = 0; i < g->plan.cells; i++) {

@@ -90,6 +90,7 @@ static const struct tcp_client client = {.blocked_until_us = blocked_until_us,
                                          .connected = on_connected,
                                          .received = on_received,
                                          .lost = on_lost,
+                                         .uses_front = true,
                                          .principal = "user",
                                          .actor = WORLD_CLIENT};
 
