@@ -291,7 +291,7 @@ def kill(program: pathlib.Path, mutant: Mutant, seeds: int, jobs: int) -> tuple[
         done = subprocess.run([*command, *mutant.test[1:]], cwd=ROOT, capture_output=True,
                               check=False)
         return (program.name, 1) if done.returncode != 0 else None
-    exhaustive = "--sweep" in mutant.options
+    exhaustive = "--sweep" in mutant.options or "--fail-overs" in mutant.options
     done = subprocess.run(
         [str(program), *mutant.options, "--jobs", str(jobs),
          *([] if exhaustive else ["--count", str(seeds)])],

@@ -207,8 +207,10 @@ static const struct balanced_death {
     struct death death;
     bool forwards; /* As in struct plan_front. */
 } balanced_deaths[] = {
-    {{"ports that forward: the master is killed", 3, 300, kill_master_and_lock, NULL}, true},
+    {{"balanced, ports forward: the master is killed", 3, 300, kill_master_and_lock, NULL}, true},
     {{"... hands over during 60 ms of writes", 3, 400, transfer_with_lock, NULL}, true},
+    {{"balanced, client asks: the master is killed", 3, 300, kill_master_and_lock, NULL}, false},
+    {{"... hands over during 60 ms of writes", 3, 400, transfer_with_lock, NULL}, false},
 };
 
 enum {

@@ -120,9 +120,9 @@ static void call_file(struct world *w, uint32_t agent, const struct script_step 
     char name[AGENT_NAME_MAX], content[16];
     agent_name(agent_names[s->name], name);
     void *context = agent_call_begin(w, agent, 0, 0,
-                                     puts    ? CALL_PUT
-                                     : makes ? CALL_FILE
-                                             : CALL_GET);
+                                     makes || s->alone ? CALL_FILE
+                                     : puts            ? CALL_PUT
+                                                       : CALL_GET);
     const int size = snprintf(content, sizeof content, "s%u", w->agents->calls_count);
     const struct wire_request request = {
         .method = puts    ? OP_NODE_PUT

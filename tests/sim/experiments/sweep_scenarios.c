@@ -250,7 +250,7 @@ const struct scenario sweep_scenarios[SCENES] = {
         AGENT(0, SCRIPT_RELEASE),
         AGENT(0, SCRIPT_COMMIT, .name = FILE_P, .expect = LOCKD_E_NOT_HELD)}},
     {"a lock is handed over through a load balancer", .clients = 1,
-     .front = {.clients = 3, .balances = true, .forwards = true}, .steps = {
+     .front = {.clients = 3, .balances = true}, .steps = {
         AGENT(0, SCRIPT_OPEN_SESSION, .ms = LEASE_MS),
         AGENT(1, SCRIPT_OPEN_SESSION, .ms = LEASE_MS),
         AGENT(0, SCRIPT_ACQUIRE, .name = LOCK),

@@ -100,7 +100,6 @@ static void draw(struct group *g, void *context)
     if (options->profile == PROFILE_SWARM) {
         draw_faults(g);
         plan->front = plan_draw_front(g->world.seed);
-        plan->front.forwards = true;
     }
     cells_init(g);
     /* Some runs have no nemesis, because only then does faults.c know when each fault ends. */

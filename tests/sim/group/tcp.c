@@ -336,7 +336,8 @@ uint64_t tcp_dial(struct group *g, const struct tcp_client *client, uint32_t who
                                                .what = what,
                                                .cell = &g->cells[c->index],
                                                .replica = c->world.replicas[replica]},
-                           /* is_bound= */ is_behind, /* forwarded= */ NULL);
+                           /* is_bound= */ is_behind && g->plan.front.forwards,
+                           /* forwarded= */ NULL);
 }
 
 static void free_buffers(struct connection *c)

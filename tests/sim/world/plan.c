@@ -226,7 +226,7 @@ struct plan_front plan_draw_front(uint64_t seed)
     if (seed % 5 % 2 == 1) {
         front.clients = between(&rng, 1, (1U << AGENTS_MAX) - 1) | percent(&rng, 50);
         front.balances = percent(&rng, 60);
-        front.forwards = true;
+        front.forwards = percent(&rng, 40);
         front.drops = percent(&rng, 50);
     }
     return front;
