@@ -6,6 +6,7 @@
  *     /metrics  for Prometheus and others
  *     /livez    does this process turn?  A replica that is cut off is alive.
  *     /readyz   can it serve?
+ *     /masterz  does it serve as the master?
  */
 #include "lockd/loop/internal.h"
 
@@ -78,6 +79,17 @@ static void answer_ready(const struct loop *l, bool verbose, struct http_answer 
     answer_checks(checks, sizeof checks / sizeof checks[0], verbose, answer);
 }
 
+static void answer_master(const struct loop *l, bool verbose, struct http_answer *answer)
+{
+    struct service_status status;
+    service_status(l->service, clock_boottime_ms(), &status);
+    const struct probe_check checks[] = {
+        {"serving", status.paxos.serving, "this replica doesn't serve as the master"},
+        {"running", !l->stopping, "this replica is stopping"},
+    };
+    answer_checks(checks, sizeof checks / sizeof checks[0], verbose, answer);
+}
+
 /* ------------------------------------------------------------------- routes */
 
 static void put_metrics(const struct loop *l, bool openmetrics, struct wire_buffer *out)
@@ -122,9 +134,11 @@ static void on_http(void *context, const struct http_request *request,
         answer_alive(request->verbose, answer);
     } else if (strcmp(request->path, "/readyz") == 0) {
         answer_ready(l, request->verbose, answer);
+    } else if (strcmp(request->path, "/masterz") == 0) {
+        answer_master(l, request->verbose, answer);
     } else {
         answer->status = 404;
-        wire_printf(&answer->body, "the pages are /, /metrics, /livez and /readyz\n");
+        wire_printf(&answer->body, "the pages are /, /metrics, /livez, /readyz and /masterz\n");
     }
 }
 

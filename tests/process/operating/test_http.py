@@ -142,6 +142,25 @@ def _():
         assert metrics(follower)["lockd_master_known"] == 0
 
 
+@case("only the serving master passes /masterz")
+def _():
+    with Cell(**STEADY) as cell:
+        def passing() -> list[Replica]:
+            return [each for each in cell.running() if get(each, "/masterz").status == 200]
+
+        master = cell.start()
+        follower, other = cell.followers()
+        assert passing() == [master]
+        assert get(master, "/masterz?verbose").text == "[+] serving ok\n[+] running ok\nok\n"
+        assert get(follower, "/masterz")[::2] == (
+            503, "[-] serving: this replica doesn't serve as the master\n")
+        cell.transfer(str(follower.number))
+        assert passing() == [follower]
+        master.kill()
+        other.kill()
+        wait_for("the probe to fail without a majority", lambda: not passing(), seconds=20)
+
+
 @case("requests that change something, or use a foreign name, are refused with the reason")
 def _():
     with Cell(count=1) as cell:
