@@ -248,7 +248,7 @@ const struct command cert_command = {
                .help = "create replica-ID.pem and .key, for \"tls\" and \"peer_tls\" in "
                        "lockd.conf(5), or replica-ID-CELL.pem and .key if another cell has "
                        "those names; each HOST is a name or address by which clients reach the "
-                       "replica"},
+                       "replica, including that of a load balancer"},
               {.verb = "client", .operands = "NAME",
                .help = "create client-NAME.pem and .key, for lockctl --cert and --key"},
               {.verb = "revoke", .operands = "FILE...", .help = "add certificates to crl.pem"},

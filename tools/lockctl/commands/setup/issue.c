@@ -48,7 +48,10 @@ static enum exit_code remember_certificate(const struct folders *f, struct plan_
 enum exit_code issue_replica(struct folders *f, size_t at, int days)
 {
     struct plan_replica *r = &f->plan.replicas[at];
-    const char *const hosts[] = {r->host.name, NULL};
+    const char *hosts[1 + PLAN_BALANCERS_MAX + 1] = {r->host.name};
+    for (size_t i = 0; i < f->plan.balancers.count; i++) {
+        hosts[1 + i] = f->plan.balancers.items[i].name;
+    }
     const enum exit_code code =
         cert_issue_replica(&f->tls, f->plan.cell, r->id, hosts, days, f->files[at]);
     return code != EXIT_DONE ? code : remember_certificate(f, r);

@@ -137,6 +137,27 @@ static bool share_port(const struct plan_host *one, const struct plan_host *othe
            (distance == 0 || distance == PLAN_PEER_OFFSET || distance == PLAN_HTTP_OFFSET);
 }
 
+bool plan_add_balancer(const struct lockctl *ctl, struct plan_balancers *list, const char *name)
+{
+    struct plan_host host = {.port = DEFAULT_PORT};
+    if (snprintf(host.name, sizeof host.name, "%s", name) >= PLAN_HOST_SIZE || !classify(&host)) {
+        usage_error(ctl, "--balancer takes one address or DNS name of up to %d bytes, without a "
+                         "port", PLAN_HOST_SIZE - 1);
+        return false;
+    }
+    for (size_t i = 0; i < list->count; i++) {
+        if (plan_same_host(&list->items[i], &host)) {
+            return true;
+        }
+    }
+    if (list->count == PLAN_BALANCERS_MAX) {
+        usage_error(ctl, "--balancer can be given at most %d times", PLAN_BALANCERS_MAX);
+        return false;
+    }
+    list->items[list->count++] = host;
+    return true;
+}
+
 /* ---------------------------------------------------------------------- replicas */
 
 static bool fits(const struct setup_plan *plan, const struct plan_host *one,
@@ -254,6 +275,12 @@ bool plan_read(struct setup_plan *plan, const char *path)
     for (size_t i = 0; good && i < json_array_size(replicas); i++) {
         good = read_replica(plan, json_array_get(replicas, i), last_id);
     }
+    const json_t *balancers = json_object_get(root, "balancers");
+    good = good && (balancers == NULL || json_is_array(balancers));
+    for (size_t i = 0; good && i < json_array_size(balancers); i++) {
+        const char *name = json_string_value(json_array_get(balancers, i));
+        good = name != NULL && plan_add_balancer(plan->ctl, &plan->balancers, name);
+    }
     plan->last_id = (uint16_t)last_id;
     json_decref(root);
     if (!good) {
@@ -276,9 +303,16 @@ json_t *plan_to_json(const struct setup_plan *plan)
             return NULL;
         }
     }
-    return json_pack("{s:s, s:s, s:s, s:s, s:I, s:i, s:o}", "cell", plan->cell, "admin",
+    json_t *balancers = json_array();
+    for (size_t i = 0; balancers != NULL && i < plan->balancers.count; i++) {
+        if (json_array_append_new(balancers, json_string(plan->balancers.items[i].name)) != 0) {
+            json_decref(balancers);
+            balancers = NULL; /* So json_pack() fails. */
+        }
+    }
+    return json_pack("{s:s, s:s, s:s, s:s, s:I, s:i, s:o, s:o}", "cell", plan->cell, "admin",
                      plan->admin, "id", plan->id, "ca", plan->ca, "version", plan->version,
-                     "last_id", plan->last_id, "replicas", replicas);
+                     "last_id", plan->last_id, "replicas", replicas, "balancers", balancers);
 }
 
 void plan_free(struct setup_plan *plan)

@@ -15,6 +15,7 @@
 
 enum {
     PLAN_REPLICAS_MAX = 7,
+    PLAN_BALANCERS_MAX = 8,
     PLAN_HOST_SIZE = 122,    /* With its port, a host must fit into a member's address. */
     PLAN_ADDRESS_SIZE = 132, /* Bytes of a host with brackets and a port. */
     PLAN_NAME_SIZE = 72,     /* Bytes of the name of a cell, a principal or an instance. */
@@ -40,6 +41,12 @@ struct plan_replica {
     json_t *issued;
 };
 
+/* The names by which clients reach any replica.  All replicas' certificates have them. */
+struct plan_balancers {
+    struct plan_host items[PLAN_BALANCERS_MAX];
+    size_t count;
+};
+
 struct setup_plan {
     struct lockctl *ctl;
     char cell[PLAN_NAME_SIZE];
@@ -51,6 +58,7 @@ struct setup_plan {
     uint16_t last_id; /* The highest id that a replica has ever had. */
     struct plan_replica replicas[PLAN_REPLICAS_MAX];
     size_t count;
+    struct plan_balancers balancers;
 };
 
 /* Parses HOST, HOST:PORT or [IPV6]:PORT. */
@@ -62,6 +70,9 @@ const char *plan_address(const struct plan_host *host, int offset,
 /* Writes the name of the host's folder.  Returns `ret_name`. */
 const char *plan_folder(const struct plan_host *host, char ret_name[PLAN_ADDRESS_SIZE]);
 bool plan_same_host(const struct plan_host *one, const struct plan_host *other);
+
+/* Adds a DNS name or an address, unless the list has it. */
+bool plan_add_balancer(const struct lockctl *ctl, struct plan_balancers *list, const char *name);
 
 /* Adds a replica with the next id, as the last of `replicas`. */
 bool plan_add(struct setup_plan *plan, const struct plan_host *host, bool joins);

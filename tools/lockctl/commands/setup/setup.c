@@ -29,6 +29,8 @@ struct setup {
     const char *dir, *admin, *ca_from; /* NULL: not given. */
     int days;                          /* 0: the default. */
     struct hosts to_add, to_remove;
+    struct plan_balancers balancers;
+    bool has_balancers; /* They replace those of the plan. */
     bool renew, update;
 
     struct folders folders;
@@ -135,6 +137,7 @@ static enum exit_code plan_cell(struct setup *s, char **arguments)
     }
     snprintf(plan->cell, sizeof plan->cell, "%s", arguments[0]);
     snprintf(plan->admin, sizeof plan->admin, "%s", admin);
+    plan->balancers = s->balancers;
     for (char **text = arguments + 1; *text != NULL; text++) {
         if (!plan_parse_host(s->ctl, *text, &host) ||
             !plan_add(plan, &host, /* joins= */ false)) {
@@ -311,6 +314,9 @@ static enum exit_code load(struct setup *s)
 static enum exit_code change_plan(struct setup *s)
 {
     struct setup_plan *plan = &s->folders.plan;
+    if (s->has_balancers) {
+        plan->balancers = s->balancers;
+    }
     for (size_t i = 0; i < s->to_remove.count; i++) {
         if (!plan_remove(plan, &s->to_remove.items[i], &s->removed[i])) {
             return EXIT_USAGE;
@@ -385,6 +391,13 @@ static bool take_host(const struct option_input *in)
     return plan_parse_host(in->ctl, in->argument, &hosts->items[hosts->count++]);
 }
 
+static bool take_balancer(const struct option_input *in)
+{
+    struct setup *s = in->target;
+    s->has_balancers = true;
+    return in->argument[0] == 0 || plan_add_balancer(in->ctl, &s->balancers, in->argument);
+}
+
 static const struct option_row setup_options[] = {
     {"dir", .argument = "DIR", .take = cert_take_folder, .offset = offsetof(struct setup, dir),
      .completes = COMPLETE_FOLDER,
@@ -398,6 +411,10 @@ static const struct option_row setup_options[] = {
      .excludes = {"--add", "--remove", "--renew", "--update"},
      .help = "share the CA in the folder OTHER, which setup or cert has written; the cells of "
              "a group must share a CA"},
+    {"balancer", .argument = "NAME", .take = take_balancer, .rank = 1,
+     .help = "make all replicas' certificates, also later ones, valid for this name or address of "
+             "a load balancer; may be repeated. With --renew, the names replace the cell's "
+             "earlier ones, and an empty NAME leaves none"},
     {"days", .argument = "N", SETS_NUMBER(struct setup, days), .min = 1, .max = CERT_DAYS_MAX,
      .help = "how many days new certificates are valid (default 365)"},
     {"add", .argument = "HOST", .take = take_host, .offset = offsetof(struct setup, to_add),
@@ -432,6 +449,9 @@ static enum exit_code run(struct setup *s, int argc, char **argv)
     }
     if (s->days > 0 && !s->renew && s->to_add.count == 0) {
         return usage_error(s->ctl, "--days is only for a new cell, --add or --renew");
+    }
+    if (s->has_balancers && !s->renew) {
+        return usage_error(s->ctl, "--balancer needs new certificates, so also give --renew");
     }
     return change(s);
 }
