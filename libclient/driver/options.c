@@ -52,6 +52,18 @@ static bool is_set(const char *text)
     return text != NULL && *text != 0;
 }
 
+/* Reads a variable that is a switch, as lockctl does. */
+static bool is_on(const char *text)
+{
+    static const char *const off[] = {"", "0", "false", "no", "off"};
+    char word[sizeof "false" + 1] = "";
+    bool on = text != NULL && sscanf(text, "%6s", word) == 1;
+    for (size_t i = 0; i < sizeof off / sizeof off[0]; i++) {
+        on = on && strcasecmp(word, off[i]) != 0;
+    }
+    return on;
+}
+
 /* A setuid program must not let its caller choose the cell, or the files that it reads. */
 static void read_variables(struct loading *l)
 {
@@ -63,6 +75,7 @@ static void read_variables(struct loading *l)
             *value = is_set(text) ? text : NULL;
         }
     }
+    l->options.only_given = l->options.only_given || is_on(secure_getenv("LOCKD_ONLY_GIVEN"));
 }
 
 static void set_defaults(struct lockd_client_options *o)

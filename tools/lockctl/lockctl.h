@@ -56,6 +56,7 @@ struct lockctl {
     const char *endpoints;
     /* NULL: none; see struct lockd_client_options. */
     const char *ca, *cert, *key, *tls_name, *credential;
+    bool only_given;     /* Connect to no address that a cell reports. */
     const char *label;   /* Of its sessions; NULL: the default. */
     uint64_t timeout_ms; /* For each request to the cell. */
     bool timeout_given;  /* On the command line, before the subcommand. */

@@ -346,7 +346,7 @@ class Cell(Locks):
         OutcomeUnknown, 77 Denied, 79 LockLost, any other CommandFailed.  A command that a signal or
         close() has ended always raises OutcomeUnknown.  Other messages are logged.
 
-        The command ignores `only_given`, and mirrors don't wait for its writes.  Its `--if-lock`
+        Mirrors don't wait for the command's writes.  Its `--if-lock`
         takes `held.sequencer`, and `top` needs `--once`.  An interrupted call, close() and the
         program's normal end stop the command, but it continues if a signal kills the program.
         Nothing is run if the program ignores SIGCHLD, or in gevent's thread pool: CommandFailed.
@@ -454,7 +454,7 @@ def connect(endpoints: Union[str, Iterable[str], None] = None, *, timeout: Optio
     locks`.  `ca`, `cert` and `key` are PEM files for TLS, and `credential` is a credential's file.
 
     With `cache`, get() answers from memory as long as the cell confirms that a file is unchanged.
-    With `only_given`, the client ignores the addresses that the cell reports, as tunnels require.
+    With `only_given` or LOCKD_ONLY_GIVEN=1, the client ignores the addresses that the cell reports.
     `on_session(status)` runs on another thread after each change of the session's state.  It may
     skip a short-lived state, and isn't called when the interpreter ends.
 

@@ -23,6 +23,8 @@ _VARIABLES = {
     "endpoints": "LOCKD_ENDPOINTS", "ca": "LOCKD_CA", "cert": "LOCKD_CERT", "key": "LOCKD_KEY",
     "tls_name": "LOCKD_TLS_NAME", "credential": "LOCKD_CREDENTIAL_FILE",
 }
+_ONLY_GIVEN = "LOCKD_ONLY_GIVEN"
+_OFF = ("", "0", "false", "no", "off")
 
 
 def milliseconds(timeout: Optional[float]) -> int:
@@ -76,7 +78,8 @@ class Options:
     def variables(self) -> Dict[str, Optional[str]]:
         """The environment with which lockctl acts as this client.  None: remove the variable."""
         source = self if redirect is None else redirect(self)
-        return {variable: getattr(source, member) for member, variable in _VARIABLES.items()}
+        texts = {variable: getattr(source, member) for member, variable in _VARIABLES.items()}
+        return {**texts, _ONLY_GIVEN: "1" if self.only_given else None}
 
 
 # Set by lockd.testing, which directs all clients of the process to its cell.
@@ -113,6 +116,7 @@ def make_options(endpoints: Union[str, Iterable[str], None], timeout: Optional[f
             raise Invalid(f"{name}: it has a NUL character")
         if name in ("ca", "cert", "key", "credential") and "\n" in (value or ""):
             raise Invalid(f"{name}: pass the name of a file, not its content")  # A secret.
+    only_given = only_given or os.environ.get(_ONLY_GIVEN, "").strip().lower() not in _OFF
     options = Options(timeout=timeout, lease=lease, label=label, cache=cache,
                       only_given=only_given, on_session=on_session, grace=grace,
                       connect_timeout=connect_timeout, clock_drift=clock_drift, **texts)

@@ -46,7 +46,10 @@ const struct option_row global_options[] = {
     {"endpoints", .argument = "LIST", SETS_TEXT(struct lockctl, endpoints),
      .variable = "LOCKD_ENDPOINTS",
      .help = "the replicas as HOST[:PORT], separated by commas, or unix:PATH for a local "
-             "socket; one running replica is enough; default 127.0.0.1:7400"},
+             "socket; one running replica or a load balancer is enough; default 127.0.0.1:7400"},
+    {"only-given", SETS_FLAG(struct lockctl, only_given), .rank = 9, .variable = "LOCKD_ONLY_GIVEN",
+     .help = "connect only to the given endpoints, never to an address that a replica or a "
+             "group's map reports; commands that lockctl runs inherit this"},
     {"ca", .argument = "FILE", SETS_TEXT(struct lockctl, ca), .completes = COMPLETE_FILE,
      .variable = "LOCKD_CA",
      .help = "use TLS, except on local sockets; each replica's certificate must be from a CA in "

@@ -56,6 +56,7 @@ struct lockd_client_options client_options(const struct lockctl *ctl)
     return (struct lockd_client_options){.size = sizeof(struct lockd_client_options),
                                          .endpoints = ctl->endpoints,
                                          .label = ctl->label,
+                                         .only_given = ctl->only_given,
                                          .ca = ctl->ca,
                                          .cert = ctl->cert,
                                          .key = ctl->key,
@@ -76,6 +77,9 @@ void connect_client(struct lockctl *ctl)
     lockd_client_free(ctl->client);
     ctl->client = NULL;
     ctl->has_new_options = false;
+    if (ctl->only_given) { /* For the commands that lockctl runs. */
+        setenv("LOCKD_ONLY_GIVEN", "1", /* overwrite= */ 1);
+    }
     enum lockd_rc rc = client_new_for(&options, ENGINE_COMMAND, /* notified= */ NULL,
                                       /* context= */ NULL, &ctl->client);
     if (rc == LOCKD_E_INVALID) {

@@ -26,6 +26,7 @@ struct target {
     enum operation method;
     enum lockd_rc rc;
     bool refused;
+    bool is_relay, is_forwarded;
     enum tls_fault fault; /* Of the last request, if that got no reply. */
     struct wire_buffer line;
     char trouble[CELL_WHY_MAX];
@@ -36,7 +37,8 @@ struct cell {
     char *endpoints; /* At which the search for the master begins; malloc'ed. */
     bool with_credential;
     struct target targets[CELL_MASTER + 1];
-    size_t count;
+    size_t count, given_count;
+    bool is_forbidden; /* By --only-given. */
     char detour[CELL_ADDRESS_MAX + 32];
     struct wire_memory memory; /* Of the last reply. */
     struct wire_text line;     /* The last reply; points into a target. */
@@ -79,7 +81,13 @@ struct cell *cell_new(const struct lockctl *ctl, const char *endpoints, bool wit
         (void)add_endpoint(c, address_trim(text));
         at += text.size;
     }
+    c->given_count = c->count;
     return c;
+}
+
+void cell_set_from_map(struct cell *c)
+{
+    c->is_forbidden = c->ctl->only_given && strcmp(c->endpoints, c->ctl->endpoints) != 0;
 }
 
 static void disconnect(struct target *t)
@@ -108,6 +116,11 @@ size_t cell_endpoint_count(const struct cell *c)
     return c->count;
 }
 
+size_t cell_given_count(const struct cell *c)
+{
+    return c->given_count;
+}
+
 const char *cell_endpoint(const struct cell *c, size_t endpoint)
 {
     return endpoint == CELL_MASTER ? "the master" : c->targets[endpoint].address;
@@ -116,13 +129,48 @@ const char *cell_endpoint(const struct cell *c, size_t endpoint)
 /* The client may have more rights at a local socket, so only the user may name one. */
 static size_t learn_endpoint(struct cell *c, struct wire_text address)
 {
-    return address_is_local(address) ? CELL_ENDPOINTS_MAX : add_endpoint(c, address);
+    return c->ctl->only_given || address_is_local(address) ? CELL_ENDPOINTS_MAX
+                                                           : add_endpoint(c, address);
 }
 
 void cell_learn(struct cell *c, const struct wire_status *status)
 {
     for (uint32_t i = 0; i < status->members_count; i++) {
         (void)learn_endpoint(c, status->members[i].client);
+    }
+}
+
+bool cell_add_relay(struct cell *c, size_t endpoint)
+{
+    if (c->count == CELL_ENDPOINTS_MAX) {
+        return false;
+    }
+    struct target *t = &c->targets[c->count++];
+    memcpy(t->address, c->targets[endpoint].address, sizeof t->address);
+    t->is_relay = true;
+    return true;
+}
+
+bool cell_is_relay(const struct cell *c, size_t endpoint)
+{
+    return c->targets[endpoint].is_relay;
+}
+
+void cell_set_forwarded(struct cell *c, size_t relay, bool forwarded)
+{
+    c->targets[relay].is_forwarded = forwarded;
+}
+
+void cell_drop_relays(struct cell *c)
+{
+    for (size_t i = c->count; i-- > c->given_count;) {
+        struct target *t = &c->targets[i];
+        if (t->is_relay) {
+            disconnect(t);
+            wire_buffer_free(&t->line);
+            memmove(t, t + 1, (--c->count - i) * sizeof *t);
+            c->targets[c->count] = (struct target){.client = NULL};
+        }
     }
 }
 
@@ -170,6 +218,13 @@ static void on_done(void *context, const struct lockd_answer *answer)
     }
 }
 
+/* The reply to the next request shows whether the connection is forwarded. */
+static void on_forwarded(void *context, const struct lockd_answer *answer)
+{
+    (void)context;
+    (void)answer;
+}
+
 static const char *advice_for(enum tls_fault fault)
 {
     switch (fault) {
@@ -202,6 +257,11 @@ static enum lockd_rc make_client(struct cell *c, size_t endpoint)
     struct target *t = &c->targets[endpoint];
     struct lockd_client_options options = client_options(c->ctl);
     const bool master = endpoint == CELL_MASTER;
+    if (c->is_forbidden) {
+        snprintf(t->trouble, sizeof t->trouble,
+                 "--only-given or LOCKD_ONLY_GIVEN forbids the endpoints in the group's map");
+        return LOCKD_E_INVALID;
+    }
     options.endpoints = master ? c->endpoints : t->address;
     options.credential = c->with_credential ? options.credential : NULL;
     /* A short --timeout must suffice to get past replicas that hang. */
@@ -233,9 +293,13 @@ void cell_begin(struct cell *c, size_t endpoint, const struct wire_request *requ
     t->fault = TLS_FAULT_NONE;
     enum lockd_rc rc = t->client != NULL ? LOCKD_OK : make_client(c, endpoint);
     if (rc == LOCKD_OK) {
+        static const struct wire_request forward = {.method = OP_CLIENT_FORWARD};
+        const int timeout_ms = (int)min_of(clock_until_ms(deadline_ms), INT_MAX);
         lockd_process(t->client); /* The replica may have closed an idle connection. */
-        rc = client_send_raw(t->client, request,
-                             (int)min_of(clock_until_ms(deadline_ms), INT_MAX), on_done, t);
+        if (t->is_forwarded) { /* Each time, because the connection may be a new one. */
+            rc = client_send_raw(t->client, &forward, timeout_ms, on_forwarded, NULL);
+        }
+        rc = rc == LOCKD_OK ? client_send_raw(t->client, request, timeout_ms, on_done, t) : rc;
     }
     if (rc != LOCKD_OK && t->trouble[0] == 0) {
         snprintf(t->trouble, sizeof t->trouble, "%s",

@@ -28,12 +28,29 @@ struct cell;
 struct cell *cell_new(const struct lockctl *ctl, const char *endpoints, bool with_credential);
 void cell_free(struct cell *c);
 
-/* First those that the user gave, then those that cell_learn() has added. */
+/* Call it if the endpoints come from a group's map.  With --only-given, every request is then
+ * refused. */
+void cell_set_from_map(struct cell *c);
+
+/* First those that the user gave, then those that cell_learn() and cell_add_relay() have added. */
 size_t cell_endpoint_count(const struct cell *c);
+size_t cell_given_count(const struct cell *c);
 const char *cell_endpoint(const struct cell *c, size_t endpoint);
 
-/* Adds the members' addresses to the endpoints. */
+/* Adds the members' addresses to the endpoints, except with --only-given. */
 void cell_learn(struct cell *c, const struct wire_status *status);
+
+/* Adds a *relay*: one more connection to the address of `endpoint`.  Behind a load balancer, it
+ * may reach any replica.  False: there are too many endpoints. */
+bool cell_add_relay(struct cell *c, size_t endpoint);
+bool cell_is_relay(const struct cell *c, size_t endpoint);
+
+/* From now on, a relay asks to be forwarded.  The master then answers its requests or, if
+ * forwarding fails, the replica that it has reached. */
+void cell_set_forwarded(struct cell *c, size_t relay, bool forwarded);
+
+/* Renumbers the learned endpoints, so no request may be under way. */
+void cell_drop_relays(struct cell *c);
 
 /* Has the user given a local socket first? */
 bool cell_is_local(const struct cell *c);

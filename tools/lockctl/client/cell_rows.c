@@ -4,7 +4,10 @@
  */
 #include "tools/lockctl/client/cell_rows.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+
+#define IN_CONTACT "the master is in contact with it"
 
 struct wire_text cell_row_role(const struct cell_row *row)
 {
@@ -29,7 +32,10 @@ static void list_endpoint(const struct cell_status *s, const struct cell *cell, 
     if (!view->answered) {
         row->member = cell_status_member_at(s->master, endpoint);
         row->replica = row->member == NULL ? 0 : row->member->id;
-        snprintf(row->trouble, sizeof row->trouble, "%s", view->trouble);
+        snprintf(row->trouble, sizeof row->trouble, "%s%.400s",
+                 cell_status_is_in_contact(s->master, row->member) ? IN_CONTACT "; from here: "
+                                                                   : "",
+                 view->trouble);
     } else if (cell_status_is_foreign(s->master, view->status)) {
         snprintf(row->trouble, sizeof row->trouble, "belongs to another cell, %.*s",
                  width(view->status->cell), view->status->cell.data);
@@ -37,6 +43,10 @@ static void list_endpoint(const struct cell_status *s, const struct cell *cell, 
         row->status = view->status;
         row->replica = view->status->replica;
         row->member = cell_status_member(s->master, row->replica);
+        if (view->status->via != 0) { /* The endpoint isn't this replica's. */
+            snprintf(row->endpoint, sizeof row->endpoint, "via replica %" PRIu64,
+                     view->status->via);
+        }
     }
 }
 
@@ -51,15 +61,16 @@ static bool has_row(const struct cell_row *rows, size_t count, const struct wire
 }
 
 /* A member for which lockctl knows no endpoint. */
-static void list_unreachable(const struct wire_member *member, struct cell_row *row)
+static void list_unreachable(const struct wire_status *master, const struct wire_member *member,
+                             struct cell_row *row)
 {
+    const struct wire_text address = member->client.size > 0 ? member->client : member->peer;
     *row = (struct cell_row){.replica = member->id, .member = member};
-    snprintf(row->endpoint, sizeof row->endpoint, "%.*s", width(member->peer),
-             member->peer.data);
+    snprintf(row->endpoint, sizeof row->endpoint, "%.*s", width(address), address.data);
     snprintf(row->trouble, sizeof row->trouble, "%s",
-             member->heard
-                 ? "its client address is unknown, but the master is in contact with it"
-                 : "the master has no contact with it");
+             health_is_withheld(master)                  ? "the master withholds its state"
+             : cell_status_is_in_contact(master, member) ? IN_CONTACT
+                                                         : "the master has no contact with it");
 }
 
 size_t cell_rows_list(const struct cell_status *s, const struct cell *cell,
@@ -67,7 +78,9 @@ size_t cell_rows_list(const struct cell_status *s, const struct cell *cell,
 {
     size_t count = 0;
     for (size_t i = 0; i < s->count; i++) {
-        if (!s->views[i].duplicate || cell_status_is_foreign(s->master, s->views[i].status)) {
+        const struct view *view = &s->views[i];
+        if (!view->redundant &&
+            (!view->duplicate || cell_status_is_foreign(s->master, view->status))) {
             list_endpoint(s, cell, i, &ret_rows[count]);
             count++;
         }
@@ -76,7 +89,7 @@ size_t cell_rows_list(const struct cell_status *s, const struct cell *cell,
     for (uint32_t i = 0; s->master != NULL && i < s->master->members_count; i++) {
         const struct wire_member *member = &s->master->members[i];
         if (count < CELL_ROWS_MAX && !has_row(ret_rows, listed, member)) {
-            list_unreachable(member, &ret_rows[count]);
+            list_unreachable(s->master, member, &ret_rows[count]);
             count++;
         }
     }

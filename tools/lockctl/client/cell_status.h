@@ -16,6 +16,7 @@ struct view {
     bool answered;
     bool denied;             /* The replica has refused to give this client its status. */
     bool duplicate;          /* The same replica has answered at an earlier endpoint. */
+    bool redundant;          /* No answer, but other views tell as much, so don't show it. */
     struct wire_buffer line; /* The reply. */
     struct wire_memory memory;
     const struct wire_status *status; /* The reply's result; points into `memory`. */
@@ -31,7 +32,9 @@ struct cell_status {
 };
 
 /* Requests the status of all endpoints in parallel, including those that the replies name. Once
- * a replica has responded, the others get as long again, and CELL_PATIENCE_MS. */
+ * a replica has responded, the others get as long again, and CELL_PATIENCE_MS.  If no master has
+ * answered by then, relays (see cell_add_relay()) seek it behind the given endpoints.  Their views
+ * and endpoints remain until the next call. */
 void cell_status_take(struct cell *cell, uint64_t deadline_ms, struct cell_status *ret_status);
 
 /* Waits for a master, and requests only its status.  `views` stays empty, and `master_endpoint`
@@ -55,7 +58,10 @@ void cell_status_judge(const struct cell_status *s, const struct cell *cell,
 /* What the master reports of a replica; NULL: the replica is no member. */
 const struct wire_member *cell_status_member(const struct wire_status *master, uint64_t id);
 
-/* The same for the member that has this endpoint as its client address. */
+/* Whether the master counts a member as running.  `member` may be NULL. */
+bool cell_status_is_in_contact(const struct wire_status *master, const struct wire_member *member);
+
+/* What the master reports of the member that has this endpoint as its client address. */
 const struct wire_member *cell_status_member_at(const struct wire_status *master,
                                                 const char *endpoint);
 

@@ -44,6 +44,7 @@ static bool go_to(struct admin_request *a, uint64_t id, uint64_t deadline_ms)
     if (!admin_request_use_endpoints(a, endpoints)) {
         return false;
     }
+    cell_set_from_map(a->cell);
     cell_status_find_master(a->cell, deadline_ms, &a->cell_status);
     return true;
 }

@@ -189,8 +189,14 @@ static enum exit_code print_json(struct admin_request *a, const struct health *h
     for (size_t i = 0; i < s->count; i++) {
         const struct view *view = &s->views[i];
         const char *endpoint = cell_endpoint(cell, i);
+        if (view->redundant) {
+            continue;
+        }
         if (!view->answered) {
             json_t *row = json_pack("{s:s, s:s}", "endpoint", endpoint, "error", view->trouble);
+            if (cell_status_is_in_contact(s->master, cell_status_member_at(s->master, endpoint))) {
+                json_object_set_new(row, "in_contact", json_true());
+            }
             if (cell_has_certificate_fault(cell, i) || (view->denied && a->ctl->cert != NULL)) {
                 json_object_set_new(row, "certificate_refused", json_true());
             }
@@ -287,6 +293,9 @@ static enum exit_code cmd_status(struct lockctl *ctl, int argc, char **argv)
         return EXIT_OTHER;
     }
     wait_for_master(&a, line.wait_ms);
+    if (a.cell_status.master != NULL) {
+        cell_status_confirm(a.cell, ctl->timeout_ms, &a.cell_status);
+    }
     const enum exit_code code = show(&a);
     admin_request_end(&a);
     return code;

@@ -14,7 +14,8 @@ from lockd.errors import Invalid
 
 # With lockctl's, which name the session and locks of a parent process.
 VARIABLES = ("LOCKD_ENDPOINTS", "LOCKD_CA", "LOCKD_CERT", "LOCKD_KEY", "LOCKD_TLS_NAME",
-             "LOCKD_CREDENTIAL_FILE", "LOCKD_SESSION", "LOCKD_SEQUENCER", "LOCKD_SEQUENCERS")
+             "LOCKD_CREDENTIAL_FILE", "LOCKD_ONLY_GIVEN", "LOCKD_SESSION",
+             "LOCKD_SEQUENCER", "LOCKD_SEQUENCERS")
 
 _running: List[str] = []  # The endpoints of each temporary cell, the newest last.
 

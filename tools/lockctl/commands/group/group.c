@@ -147,6 +147,20 @@ static struct group_cell cell_of(const struct remote_facts *facts)
                                .endpoints = bytes_of_text(facts->endpoints)};
 }
 
+/* The map gets the advertised addresses, because the given ones may be a tunnel that only this
+ * client has.  But the user should learn if clients like this one won't find the cell. */
+static void warn_of_unreachable(const struct group_command *c, const char *given,
+                                const struct remote_facts *facts)
+{
+    if (strncmp(given, "unix:", 5) != 0 && strstr(facts->endpoints, given) == NULL &&
+        !c->ctl->only_given && !remote_responds(&c->all, facts->endpoints)) {
+        print_error(c->ctl, "warning",
+                    "the map will list the cell %s at %s, which this client can't reach; to list "
+                    "a load balancer instead: lockctl group add ADDRESS --advertise ADDRESS",
+                    facts->name, facts->endpoints);
+    }
+}
+
 /* Reads the id, name and client endpoints of the cell at `endpoints`, for `group create` or `group
  * add`. */
 static enum exit_code describe(struct group_command *c, const char *endpoints,
@@ -161,6 +175,9 @@ static enum exit_code describe(struct group_command *c, const char *endpoints,
         return usage_error(c->ctl,
                            "the cell %s reports no address for clients; give --advertise",
                            ret_facts->name);
+    }
+    if (code == EXIT_DONE && c->advertise == NULL) {
+        warn_of_unreachable(c, endpoints, ret_facts);
     }
     if (code == EXIT_DONE && c->goal.kind == MOVER_ADD && c->ctl->credential != NULL) {
         code = withhold_unknown_credential(c->ctl, r);

@@ -106,6 +106,9 @@ struct remote *remote_find(struct remotes *all, uint64_t id, struct bytes endpoi
         remote_free(r);
         return NULL;
     }
+    if (id != 0) {
+        cell_set_from_map(r->cell);
+    }
     *end = r;
     return r;
 }
@@ -282,6 +285,14 @@ enum exit_code remote_describe(struct remote *r, struct remote_facts *ret_facts)
         }
     }
     return EXIT_DONE;
+}
+
+bool remote_responds(const struct remotes *all, const char *endpoints)
+{
+    struct remote r = {.cell = cell_new(all->ctl, endpoints, /* with_credential= */ false)};
+    const bool responds = r.cell != NULL && any_replica_responds(&r, CELL_PATIENCE_MS);
+    cell_free(r.cell);
+    return responds;
 }
 
 const char *remote_foreign_endpoint(struct remote *r)

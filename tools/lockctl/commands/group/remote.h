@@ -94,4 +94,7 @@ static inline struct bytes bytes_of_text(const char *text)
     return bytes_of(text, strlen(text));
 }
 
+/* Does any replica at these endpoints respond at once, if only to refuse this client? */
+bool remote_responds(const struct remotes *all, const char *endpoints);
+
 #endif
