@@ -117,6 +117,22 @@ def _():
         assert f"\n{line}\n" in manifest, line
 
 
+@case("the manifests give clients one address, which leads only to running replicas")
+def _():
+    services = [part for part in (CONTAINER / "kubernetes.yaml").read_text().split("---\n")
+                if "\nkind: Service\n" in part]
+    pods, clients = services
+    assert "  name: lockd\n" in pods and "clusterIP: None" in pods, pods
+    for line in ("  name: lockd-clients", "    app: lockd",
+                 "    - {name: clients, port: 7400, targetPort: clients}"):
+        assert f"\n{line}\n" in clients, line
+    for word in ("clusterIP", "publishNotReadyAddresses", "peers"):
+        assert word not in clients, word
+    shared, replicas = (CONTAINER / "compose.yaml").read_text().split("\nservices:\n")
+    assert "\n  networks:\n    default:\n      aliases: [lockd]\n" in shared
+    assert replicas.count("<<: *replica") == 3 and "networks" not in replicas
+
+
 @case("a rollout stops at a broken revision, repairs that pod first, and waits for the budget")
 def _():
     with Cell(**FIRM) as cell:

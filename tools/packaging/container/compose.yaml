@@ -12,6 +12,10 @@ x-replica: &replica
   environment:
     LOCKD_PEERS: 1=a1:7500 2=a2:7500 3=a3:7500
   mem_limit: 1g
+  # One address for clients: the name `lockd` resolves to all running replicas.
+  networks:
+    default:
+      aliases: [lockd]
 
 services:
   a1:

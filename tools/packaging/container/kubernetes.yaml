@@ -28,6 +28,18 @@ spec:
     - {name: clients, port: 7400}
     - {name: peers, port: 7500}
 ---
+# One address for clients, which leads to any ready replica.  With TLS, each replica's certificate
+# must also be valid for lockd-clients.default.svc.
+apiVersion: v1
+kind: Service
+metadata:
+  name: lockd-clients
+spec:
+  selector:
+    app: lockd
+  ports:
+    - {name: clients, port: 7400, targetPort: clients}
+---
 # Drains and rollout.sh evict a pod only while all others are ready.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
