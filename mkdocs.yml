@@ -35,6 +35,7 @@ nav:
       - Plan: operating/plan.md
       - Install: operating/install.md
       - operating/containers.md
+      - operating/balancers.md
       - Secure: operating/secure.md
       - Access control: operating/access.md
       - TLS: operating/tls.md
