@@ -47,6 +47,7 @@ slow_process_tests = [
 ]
 process_tests = slow_process_tests + [
   'files', 'sync', 'implicit', 'guides',
+  'one_address',
   'ending', 'rollout', 'signals', 'ephemeral_library',
   'lock', 'identity', 'founding', 'sessions', 'cache', 'tls', 'lockctl', 'twophase', 'audit', 'access',
   'protocol', 'elect', 'txn', 'group_reach', 'failover_features', 'watch', 'client_page', 'cert',

@@ -3,7 +3,7 @@ python_tests = [
   'chaos', 'conformance', 'copying', 'decorator', 'delete', 'ephemeral_locks', 'errors', 'exit',
   'files', 'fork', 'green', 'group', 'inspect', 'lock_all', 'lockctl', 'locks', 'loss', 'manual',
   'mirror', 'native', 'nested', 'once', 'parsers', 'properties', 'recipes', 'register', 'session',
-  'shop', 'testing', 'tree', 'types', 'watch', 'workers', 'writes',
+  'shop', 'testing', 'tree', 'types', 'watch', 'workers', 'writes', 'one_address',
 ]
 # A child that is forked while other threads allocate may hang in AddressSanitizer, so these run
 # only without it.

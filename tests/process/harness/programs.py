@@ -34,7 +34,7 @@ ENVIRONMENT = {
 }
 # Meson sets MALLOC_PERTURB_: malloc() would fill every allocation, which takes a replica seconds.
 for _name in (*IDENTITY_VARIABLES, "LOCKD_ENDPOINTS", "LOCKD_TLS_NAME", "XDG_STATE_HOME",
-              "MALLOC_PERTURB_"):
+              "LOCKD_ONLY_GIVEN", "MALLOC_PERTURB_"):
     ENVIRONMENT.pop(_name, None)
 
 
