@@ -44,6 +44,7 @@ slow_process_tests = [
   'backups', 'setup_drills', 'lockctl_users', 'lockcheck', 'monitoring', 'released_twophase', 'diagnoses',
   'read_replicas',
   'mixed_group', 'forward', 'forward_identity',
+  'forwarded_clients',
 ]
 process_tests = slow_process_tests + [
   'files', 'sync', 'implicit', 'guides',
