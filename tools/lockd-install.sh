@@ -197,7 +197,7 @@ check_never_had_store() {
         grep -qv '"learner":true'; then
         refuse_second_store "it is a voter"
     elif echo "$answers" | grep -o "{\"id\":$replica,\"peer\":[^}]*" |
-        grep -q '"heard":true.*"read_replica":true'; then
+        grep -q '"read_replica":true.*"durable_slot"'; then
         refuse_second_store "it has run as a read replica"
     fi
     refusal=$(echo "$answers" | refusals | first_error)

@@ -29,6 +29,7 @@ ROOT = "/ls/released"
 LEVEL_TRANSACTIONS = 6  # From here on the cell has what use_transactions() needs.
 LEVEL_ENDING = 9  # And from here on what end_session() needs.
 LEVEL_EPHEMERAL = 10  # And from here on what take_orders() needs.
+LEVEL_READ_REPLICAS = 11
 DAY_MS = 24 * 3600 * 1000
 
 
@@ -284,6 +285,18 @@ def change_settings(cell):
     return read_settings(cell)
 
 
+def add_read_replica(cell):
+    """Adds one that never runs; returns its entry among the members."""
+    done = cell.lockctl("member", "add", "--read-replica", 4, "127.0.0.1:1",
+                        endpoints=cell.master().local)
+    assert done.returncode == 0, done
+    return read_read_replicas(cell)
+
+
+def read_read_replicas(cell):
+    return [one for one in cell.master().status()["members"] if one.get("read_replica")]
+
+
 def fill(cell, backup):
     """Fills the cell and returns what it answers, to be compared with later answers."""
     level = cell.master().status()["level"]
@@ -298,6 +311,7 @@ def fill(cell, backup):
         settings = change_settings(cell)
         ending = [end_session(client, cell)] if level >= LEVEL_ENDING else []
         orders = take_orders(cell) if level >= LEVEL_EPHEMERAL else {}
+        read_replicas = add_read_replica(cell) if level >= LEVEL_READ_REPLICAS else []
         in_backup = without_ephemerals(read_files(cell))
         done = cell.lockctl("backup", backup, endpoints=cell.master().local)
         assert done.returncode == 0, done
@@ -316,6 +330,7 @@ def fill(cell, backup):
         "in_backup": in_backup,
         "files": read_files(cell),
         "settings": settings,
+        "read_replicas": read_replicas,
         "history": read_history(cell, revision - 100, revision),
     }
 

@@ -85,6 +85,7 @@ def check_whole(archive):
         for replica in cell.replicas:
             replica.wait_ready()
         compare(answers.get("settings", {}), sample.read_settings(cell), "settings")
+        compare(answers.get("read_replicas", []), sample.read_read_replicas(cell), "read replicas")
         found = wait_for("equal slots on all replicas", lambda: digests(cell), 20)
         assert len(set(found)) == 1, found
 

@@ -164,6 +164,8 @@ def check_ephemeral(cell: Cell, possible: bool) -> None:
         left = [entry["name"] for entry in client.read("node.list", name="/ls/local")["entries"]
                 if entry["name"].startswith("orders")]
     assert left == (["orders"] if possible else []), left
+    if possible:  # The check may be repeated at the next level.
+        ok(cell.lockctl("rm", "-r", top))
 
 
 def check_features(cell, expected_level):

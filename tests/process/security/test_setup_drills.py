@@ -118,6 +118,30 @@ def _():
         assert ok(site.admin("lockctl get service/motd")) == "hello"
 
 
+@case("a read replica joins, returns only under a new id if it lost its disk, and is promoted")
+def _():
+    add, promote = blocks(section("operating/maintain.md", "Read replicas"), "sh")
+    with running_cell() as (site, _):
+        far = site.machine()
+        host, port = far.host.split(":")
+        ok(site.admin(add.replace("10.0.0.4:7500", f"{host}:{int(port) + 100}")
+                      .replace("10.0.0.4", far.host)))
+
+        def wait_following():
+            wait_for("the read replica", lambda: site.admin("lockctl health").stdout.endswith(
+                b"; 1 read replica\n"), 30, 0.2)
+
+        far.install()
+        wait_following()
+        far.wipe()
+        fails(OTHER, far.try_install(), "has had a store (it has run as a read replica)")
+        change_members(site, f"--remove {far.host} --add {far.host}")
+        far.install()
+        wait_following()
+        ok(site.admin(promote.replace("4", "5")))
+        site.wait_healthy(4)
+
+
 @case("a host that is dropped from the folders isn't revoked while it runs")
 def _():
     with running_cell() as (site, (first, second, third)):

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "lockd/core/snapshots.h"
 #include "tests/unit/lockd/core/requests.h"
 
 #include "paxos/base/rng.h"
@@ -447,6 +448,25 @@ static void three_replicas(void **state)
     cell_free(cell);
 }
 
+static void repeated_snapshots_do_not_hold_the_log_forever(void **state)
+{
+    (void)state;
+    struct cell *cell = cell_start(1);
+    const uint32_t m = await_master(cell);
+    for (uint64_t tag = 1; tag <= 2 * PAXOS_WINDOW; tag++) {
+        ask(cell, m, OP_NODE_PUT, 1, tag, "/ls/test/f", "x");
+        pass(cell, 20);
+    }
+    struct service *s = cell->replica[m].s;
+    for (paxos_slot slot = 10; slot <= 12; slot++) { /* A snapshot holds the log for 60 s. */
+        service_part_read(s, cell->now_ms, &(struct paxos_part_wanted){.peer = 2}, /* tag= */ 0,
+                          &(struct paxos_part){.slot = slot});
+        assert_int_equal(tail_trim(s, 20), slot < 12 ? 10 : 12);
+        pass(cell, 40000);
+    }
+    cell_free(cell);
+}
+
 static void a_read_waits_for_its_round(void **state)
 {
     (void)state;
@@ -729,6 +749,7 @@ int main(void)
         cmocka_unit_test(restart_replays),
         cmocka_unit_test(clean_shutdown),
         cmocka_unit_test(three_replicas),
+        cmocka_unit_test(repeated_snapshots_do_not_hold_the_log_forever),
         cmocka_unit_test(a_read_waits_for_its_round),
         cmocka_unit_test(lost_writes),
         cmocka_unit_test(writes_chosen_under_another_master),
