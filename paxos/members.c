@@ -438,7 +438,8 @@ static enum paxos_rc add_member(const struct paxos_change *change, struct paxos_
     }
     /* The new id is the highest, so the members stay sorted. */
     struct paxos_member *member = &next->member[next->count++];
-    *member = (struct paxos_member){.id = change->id, .learner = true, .read_replica = read_replica};
+    *member =
+        (struct paxos_member){.id = change->id, .learner = true, .read_replica = read_replica};
     memcpy(member->address, change->address, PAXOS_ADDRESS_MAX);
     next->id_max = change->id;
     return PAXOS_OK;

@@ -161,7 +161,7 @@ def _():
                 (USAGE, "10.0.0.4:7500", "member", "add", 4, "::1:7500"),
                 (USAGE, "expected ID HOST:PORT after add", "member", "add", 4),
                 (USAGE, "ID must be the id of a replica", "member", "remove", escape),
-                (USAGE, "list, add, remove or replace", "member", long),
+                (USAGE, "list, add, promote, remove or replace", "member", long),
                 (CONFLICT, "see: lockctl member list", "member", "remove", 9),
                 (CONFLICT, "see: lockctl member list", "transfer", 9),
                 (USAGE, "SIZE must be from 1MiB to 1GiB", "settings", "history=" + long),

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "lockd/core/snapshots.h"
 #include "tests/unit/lockd/core/requests.h"
 
 #include "paxos/base/rng.h"
@@ -453,16 +452,16 @@ static void repeated_snapshots_do_not_hold_the_log_forever(void **state)
     (void)state;
     struct cell *cell = cell_start(1);
     const uint32_t m = await_master(cell);
-    for (uint64_t tag = 1; tag <= 2 * PAXOS_WINDOW; tag++) {
-        ask(cell, m, OP_NODE_PUT, 1, tag, "/ls/test/f", "x");
-        pass(cell, 20);
-    }
-    struct service *s = cell->replica[m].s;
+    uint64_t tag = 1;
     for (paxos_slot slot = 10; slot <= 12; slot++) { /* A snapshot holds the log for 60 s. */
-        service_part_read(s, cell->now_ms, &(struct paxos_part_wanted){.peer = 2}, /* tag= */ 0,
-                          &(struct paxos_part){.slot = slot});
-        assert_int_equal(tail_trim(s, 20), slot < 12 ? 10 : 12);
+        service_part_read(cell->replica[m].s, cell->now_ms, &(struct paxos_part_wanted){.peer = 2},
+                          /* tag= */ 0, &(struct paxos_part){.slot = slot});
+        for (uint32_t i = 0; i < 2 * PAXOS_WINDOW; i++) {
+            ask(cell, m, OP_NODE_PUT, 1, tag++, "/ls/test/f", "x");
+            pass(cell, 20);
+        }
         pass(cell, 40000);
+        assert_int_equal(status_of(cell, m).report.log_first, slot < 12 ? 11 : 13);
     }
     cell_free(cell);
 }
