@@ -11,9 +11,15 @@
 /* Returns the replica that gets the next connection.  `turn` starts at 0 and belongs to the
  * front.  A balancer passes over replicas whose process is down.  Both kinds pass over replicas
  * that never recover, or their clients could make no progress. */
-static inline uint32_t front_choose(const struct world *w, const struct plan_front *front,
+static inline uint32_t front_choose(struct world *w, const struct plan_front *front,
                                     uint32_t *turn)
 {
+    /* A founder that was lost before it reported its level keeps the cell at the lowest one.
+     * Such a cell can't forward, so in the end its operator points the front at the master. */
+    const struct replica *master = replica_master(w);
+    if (w->healed && master != NULL && !master->view.supported) {
+        return master->index;
+    }
     for (uint32_t i = 0; i < w->plan.replicas; i++) {
         *turn += front->balances;
         const uint64_t skipped = *turn + (front->balances ? 0 : i);

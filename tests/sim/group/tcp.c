@@ -328,7 +328,8 @@ uint64_t tcp_dial(struct group *g, const struct tcp_client *client, uint32_t who
 {
     const bool is_behind = client->uses_front && plan_is_behind(&g->plan.front, who);
     if (is_behind) {
-        replica = front_choose(&c->world, &g->plan.front, &g->tcp->front_turns[c->index]);
+        replica = front_choose(&g->cells[c->index].world, &g->plan.front,
+                               &g->tcp->front_turns[c->index]);
     }
     return open_connection(g,
                            (struct connection){.client = client,
