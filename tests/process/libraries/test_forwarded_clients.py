@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""lockctl, Python and the masters of a group work where no advertised address leads to a replica."""
+"""lockctl, Python and a group's masters work where no advertised address leads to a replica."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from harness.cell import FIRM, LOCKCTL, SANITIZED, Cell, Replica, run
-from harness.forwarding import await_followers, links, start
+from harness.forwarding import await_followers, links, refusal, start
 from harness.group import Group
 from harness.outcome import ok
 from harness.tap import Skip, case, main
@@ -58,6 +58,13 @@ def through(replica: Replica, *arguments: str) -> str:
     return ok(replica.cell.lockctl(*arguments, endpoints=replica.client))
 
 
+def free_name(cell: Cell) -> str:
+    """Like Group.free_name(), which would follow the advertised addresses."""
+    with cell.master().connect() as c:
+        return next(name for name in (f"file{n}" for n in range(1000))
+                    if refusal(c, "node.stat", name=f"/ls/local/{name}").name == "no_node")
+
+
 for shape, options in {"plain": {"plain": True}, "protected": {}}.items():
 
     @case(f"{shape}: lockctl and Python work through a follower, also during a transfer")
@@ -88,7 +95,7 @@ def _() -> None:
         entry, far = (cell.followers()[0] for cell in group.cells.values())
         group.ctl("group", "create", group.name, "--advertise", entry.client, endpoints=entry.client)
         group.ctl("group", "add", far.client, "--advertise", far.client, endpoints=entry.client)
-        names = [group.free_name(cell, "file") for cell in group.cells.values()]
+        names = [free_name(cell) for cell in group.cells.values()]
         writes = [{"op": "put", "name": name, "content": "both"} for name in names]
         script = json.dumps({"then": writes}).encode()
         ok(group.lockctl("txn", stdin=script, endpoints=entry.client))
