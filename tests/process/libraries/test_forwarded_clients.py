@@ -93,7 +93,8 @@ def _() -> None:
         for cell in group.cells.values():
             await_followers(cell)
         entry, far = (cell.followers()[0] for cell in group.cells.values())
-        group.ctl("group", "create", group.name, "--advertise", entry.client, endpoints=entry.client)
+        group.ctl("group", "create", group.name, "--advertise", entry.client,
+                  endpoints=entry.client)
         group.ctl("group", "add", far.client, "--advertise", far.client, endpoints=entry.client)
         names = [free_name(cell) for cell in group.cells.values()]
         writes = [{"op": "put", "name": name, "content": "both"} for name in names]
