@@ -58,7 +58,7 @@ for shape, options in SHAPES.items():
             c.close()
             wait_for("the link to end", lambda: links(follower) == 0)
 
-    @case(f"{shape}: in a transfer, each write has its outcome or a refusal, and then comes the end")
+    @case(f"{shape}: in a transfer, each write has its outcome or a refusal, and then the end")
     def _(options=options):
         with running(**options, **STEADY) as (cell, master, _follower):
             connections = [forwarded(replica) for replica in cell.replicas]

@@ -230,7 +230,8 @@ def answer_of(master, line, context=None):
 
 
 def identity_of(replica, master):
-    return int(re.search(f"pinned replica {replica.number} to identity (\\w+)", master.log())[1], 16)
+    pinned = re.search(f"pinned replica {replica.number} to identity (\\w+)", master.log())
+    return int(pinned[1], 16)
 
 
 @case("a plain peer port serves only a member's links, and none that needs privacy")
