@@ -23,7 +23,8 @@ from harness.transcripts import FOLDER, EmptyCell, replay, sources
 
 # Only a cell sends this method, so no line of it is validated.  Its result has no members of its
 # own.  Every cross-cell transaction of the named test is an exchange of it.
-COVERED_ELSEWHERE = {"group.relay": FOLDER.parent / "groups" / "test_twophase_links.py"}
+COVERED_ELSEWHERE = {"group.relay": FOLDER.parent / "groups" / "test_twophase_links.py",
+                     "client.leave": FOLDER.parent / "replicas" / "test_forward.py"}
 
 description = Description()
 
