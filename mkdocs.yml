@@ -47,6 +47,7 @@ nav:
       - Troubleshoot: operating/troubleshoot.md
       - Repair: operating/repair.md
       - operating/disks.md
+      - Second site: operating/sites.md
       - Shard: operating/shard.md
   - Reference:
       - reference/manual-pages.md

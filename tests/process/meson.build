@@ -43,6 +43,7 @@ slow_process_tests = [
   'slips', 'overload', 'pause', 'notify', 'top', 'old_copy', 'listings', 'backup_levels',
   'backups', 'setup_drills', 'lockctl_users', 'lockcheck', 'monitoring', 'released_twophase', 'diagnoses',
   'read_replicas',
+  'sites', 'publish',
   'mixed_group', 'forward', 'forward_identity',
   'forwarded_clients',
 ]
@@ -61,6 +62,7 @@ process_needs = [
   lockd_exe, lockctl_exe, lockcheck_exe, lockdump_exe, lockd_client_lib, elect_exe,
   fenced_files_exe, loop_exes, lockbench_exe, locksim_exe, watch_exe, lockd_previous_exe,
   lockd_next_exe, change_state_exe, failing_memory_lib, faulty_disk_lib, paused_clock_lib,
+  chaos_proxy_exe,
   fairness_noisy_exe, gate_lib, lockd_before_twophase_exe, lockd_before_ending_exe,
   lockd_before_ephemeral_exe,
 ]

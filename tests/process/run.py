@@ -26,6 +26,7 @@ PRIVILEGED = {
     "released_twophase": "needs a network namespace",
     "rollout": "makes a mount namespace",
     "signals": "makes PID namespaces",
+    "sites": "makes network namespaces",
     "start": "runs the quick start in the tree, in a network namespace",
     "superuser": "acts as root and as a second user",
     "upgrade": "builds the releases in the tree",
