@@ -44,7 +44,7 @@ slow_process_tests = [
   'backups', 'setup_drills', 'lockctl_users', 'lockcheck', 'monitoring', 'released_twophase', 'diagnoses',
   'read_replicas',
   'sites', 'publish',
-  'mixed_group', 'forward', 'forward_identity',
+  'mixed_group', 'forward', 'forward_identity', 'forward_random',
   'forwarded_clients',
 ]
 process_tests = slow_process_tests + [
