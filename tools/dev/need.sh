@@ -15,7 +15,7 @@ QUICK_TEST_PACKAGES=(openssl binutils libcmocka-dev netcat-openbsd python3-aiorp
     libuv1-dev libsystemd-dev python3-pytest python3-jsonschema zstd)
 TEST_PACKAGES=("${QUICK_TEST_PACKAGES[@]}" clang libclang-rt-14-dev g++ man-db mandoc
     bash-completion spin iproute2 nftables valgrind clang-tidy cppcheck flake8 shellcheck
-    mypy python3-typeshed python3-mesonpy python3-pip sqlite3
+    mypy python3-typeshed python3-mesonpy python3-pip sqlite3 jq
     python3-gevent python3-eventlet python3-gunicorn python3-celery python3-flask
     python3-pytest-xdist mkdocs)
 PACKAGE_PACKAGES=(dpkg-dev debhelper dh-python fakeroot lintian po-debconf)

@@ -64,7 +64,8 @@ static STACK_OF(X509) * parse(const uint8_t *bytes, size_t size)
 /* Sets up `store` as libssl does for a client's certificate. */
 static bool prepare(X509_STORE_CTX *store, SSL_CTX *ssl, STACK_OF(X509) * sent)
 {
-    if (X509_STORE_CTX_init(store, SSL_CTX_get_cert_store(ssl), sk_X509_value(sent, 0), sent) != 1) {
+    X509 *certificate = sk_X509_value(sent, 0);
+    if (X509_STORE_CTX_init(store, SSL_CTX_get_cert_store(ssl), certificate, sent) != 1) {
         return false;
     }
     X509_VERIFY_PARAM *parameters = X509_STORE_CTX_get0_param(store);

@@ -61,7 +61,7 @@ def scenarios() -> list[str]:
 
 # ---------------------------------------------------------------------- right clients
 
-@case("liblockd and the manual's client in Python, also if forwarded, pass all scenarios", seconds=90)
+@case("liblockd and the manual's Python client, also if forwarded, pass all scenarios", seconds=90)
 def _() -> None:
     ask = """link.sendall(b'{"jsonrpc":"2.0","id":0,"method":"client.forward"}\\n')
                 if "result" not in json.loads(link.makefile().readline()):
