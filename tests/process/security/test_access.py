@@ -88,7 +88,8 @@ OF_ROOT = (
 # its own sessions, watches, waits and holdings.
 OF_ALL = {"client.identify", "cell.status", "cell.overview", "session.open", "session.keepalive",
           "session.close", "lock.release", "lock.cancel", "node.close", "watch.remove",
-          "cache.begin", "cache.ack", "session.bind", "session.list", "group.take"}
+          "cache.begin", "cache.ack", "session.bind", "session.list", "group.take",
+          "client.forward"}
 OPERATIONS = pathlib.Path(__file__).resolve().parents[3] / "lease" / "api" / "operation.h"
 
 # The test makes these requests in a session.

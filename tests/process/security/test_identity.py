@@ -323,6 +323,7 @@ def requests(marker, session, sequencer):
         "cell.overview": {},
         "cell.configure": {"history_bytes": 1 << 21},
         "client.identify": {"credential": "lockd_" + 16 * "1" + "_" + 64 * "0"},
+        "client.forward": {},
         "node.txn": {"if": [{"name": name, "content": marker}],
                      "then": [{"op": "put", "name": name, "content": marker}],
                      "else": [{"op": "put", "name": name, "content": marker}]},
@@ -370,7 +371,7 @@ def _():
                 for method, params in table.items():
                     got = attempt(connection, method, params)
                     if marker == stranger:
-                        wanted = "ok" if method == "cell.status" else "denied"
+                        wanted = "ok" if method in ("cell.status", "client.forward") else "denied"
                         assert got == wanted, (method, got)
                 if marker == stranger:
                     status = connection.call("cell.status")
