@@ -73,12 +73,15 @@ class Disk:
         with open(path, "r+b" if path.exists() else "wb") as file:
             file.write(bytes)
 
+    def _free_bytes(self):
+        free = os.statvfs(self.mount)
+        return free.f_bavail * free.f_frsize
+
     def fill(self, left):
         """Fills the disk up to about `left` free bytes, while the replica writes."""
         with open(self.filler, "wb") as file:
             for _ in range(10):
-                free = os.statvfs(self.mount)
-                more = (free.f_bavail * free.f_frsize - left) & -4096
+                more = (self._free_bytes() - left) & -4096
                 if more <= 0:
                     return
                 with contextlib.suppress(OSError):
@@ -102,6 +105,8 @@ class Disk:
         if lucky is None:
             lucky = rng.choice((0.0, 0.0, 0.5, 1.0))
         records = list(_read_undo_log(self.folder / "undo")) if lucky < 1 else []
+        left = self._free_bytes() if self.filler.exists() else None
+        self.make_room()  # Undoing a truncation needs space.
         names = {}  # {inode: path}
         for folder in (self.aside, self.data):
             for entry in os.scandir(folder):
@@ -117,6 +122,8 @@ class Disk:
         for entry in list(os.scandir(self.aside)):
             os.unlink(entry.path)
         (self.folder / "undo").unlink(missing_ok=True)
+        if left is not None:
+            self.fill(left)
         return lost
 
     @staticmethod
