@@ -34,6 +34,7 @@
 #
 # In the workload `cell`, clients use files, transactions, locks, watches and a file server that
 # checks fencing tokens and is killed too.  lockcheck(1) must find no violation in their history.
+# With the seeds 1, 4, 7 and so on, the cell also has a read replica.
 #
 # The workload `moves` runs `lockctl group` in short slices and reads the cells' reports in between,
 # so that it can kill masters or lockctl at a chosen phase of a migration.  Its rules:

@@ -62,7 +62,7 @@ class Seat(NamedTuple):
     cell: Cell
     host: str = ""
     enter: Sequence[str] = ()  # The words before a command that is to run there.
-    endpoints: str = ""  # By default, the cell's replicas.
+    newest_first: bool = False  # Its endpoints begin with the member that joined last.
 
 
 class Client(Program):
@@ -82,7 +82,7 @@ class Client(Program):
         self.history = self.folder / f"{self.name}.out"
         clients.histories.append(self.history)
         self.numbers.append(self.number)
-        endpoints = self.seat.endpoints or self.seat.cell.endpoints
+        endpoints = ",".join(self.seat.cell.addresses[::-1 if self.seat.newest_first else 1])
         self.words = (CLIENT, clients.workload, endpoints, self.number,
                       clients.seed * 1000 + self.number, *clients.numbers)
         super().start()

@@ -12,6 +12,8 @@ from chaos import nemesis
 from chaos.clients import Program
 from chaos.net import DIRECT
 from chaos.run import STEP_S, Run
+from harness.forwarding import await_followers
+from harness.outcome import ok
 from harness.programs import BUILD, run
 from harness.user import give_away
 
@@ -37,6 +39,8 @@ class OneCell(Run):
     def start(self) -> None:
         cell, unfenced = self.group.root, self.options.control == "unfenced"
         cell.start()
+        if self.seed % 3 == 1 and self.options.control is None:
+            self.add_read_replica()
         self.site.lying = self.options.control == "lying"
         for replica in self.replicas if self.site.lying else []:
             replica.disk.set_faults(lies=1)
@@ -49,6 +53,14 @@ class OneCell(Run):
         self.network.share_port(SERVER_PORT)
         self.start_clients("cell-unfenced" if unfenced else "cell", [cell],
                            rest_ms=50 if self.options.gentle else 4)
+
+    def add_read_replica(self) -> None:
+        cell = self.group.root
+        await_followers(cell)
+        replica = cell.new_replica(len(cell.replicas) + 1)
+        ok(cell.root("member", "add", "--read-replica", replica.number, replica.peer))
+        cell.join(replica)
+        self.log(f"{replica} is a read replica")
 
     def operate(self, steps: int) -> None:
         """Begins a fault every few seconds, whether earlier ones have ended or not."""

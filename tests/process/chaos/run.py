@@ -114,8 +114,9 @@ class Run(abc.ABC):
         self.log(f"masters {'ignore' if silent else 'refuse'} the clients on {ASKING} and "
                  f"{LISTENED}")
         self.gates = Gates(self.network, self.cells, silent)
-        seats = [Seat(cell, host, self.network.enter(host))
-                 for cell, host in zip(itertools.cycle(cells), (DIRECT, DIRECT, *forwarded))]
+        places = zip(itertools.cycle(cells), (DIRECT, DIRECT, *forwarded))
+        seats = [Seat(cell, host, self.network.enter(host), newest_first=number > 0)
+                 for number, (cell, host) in enumerate(places)]
         self.clients = Clients(self.folder, workload, seats, self.seed, **options)
 
     def lockctl(self, *words: Any, master: Machine | None = None) -> subprocess.Popen[bytes]:

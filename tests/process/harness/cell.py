@@ -382,6 +382,16 @@ class Cell:
         """For a Connection of the principal."""
         return None if self.plain or principal in (None, "root") else protection.context(principal)
 
+    def join(self, replica):
+        """Starts a replica that the cell has just accepted as a member, and returns it."""
+        self.replicas.append(replica)
+        replica.write_config()
+        done = replica.lockd("init", "--join")
+        assert done.returncode == 0, done.stderr.decode()
+        replica.start()
+        self.wait_caught_up(replica)
+        return replica
+
     def restart_killed(self):
         """Starts the replicas that don't run; returns the master once it serves."""
         killed = [replica for replica in self.replicas if replica.process is None]

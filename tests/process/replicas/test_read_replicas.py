@@ -23,21 +23,11 @@ def member(cell: Cell, number: int) -> Any:
     return next(m for m in cell.master().status()["members"] if m["id"] == number)
 
 
-def join(cell: Cell, replica: Replica) -> Replica:
-    cell.replicas.append(replica)
-    replica.write_config()
-    done = replica.lockd("init", "--join")
-    assert done.returncode == 0, done
-    replica.start()
-    cell.wait_caught_up(replica)
-    return replica
-
-
 def add_read_replica(cell: Cell, number: int) -> Replica:
     wait_for("level 11", lambda: cell.master().status()["level"] >= 11)
     replica = cell.new_replica(number)
     assert "is a read replica" in ctl(cell, "member", "add", "--read-replica", number, replica.peer)
-    return join(cell, replica)
+    return cell.join(replica)
 
 
 def weak_read(replica: Replica, name: str, **options: object) -> Any:
@@ -117,7 +107,7 @@ def _() -> None:
         ctl(cell, "member", "replace", "--read-replica", 1, 4, new.peer, status=65)
         for _attempt in range(2):
             assert "is a read replica" in ctl(cell, "member", "replace", 3, 4, new.peer)
-        join(cell, new)
+        cell.join(new)
         assert member(cell, 4)["read_replica"]
         assert "no member has this id" in ctl(cell, "member", "promote", 3, status=65)
         ctl(cell, "member", "promote", "--read-replica", 4, status=64)

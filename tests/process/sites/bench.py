@@ -16,7 +16,7 @@ import time
 from harness.outcome import ok
 from harness.programs import BUILD
 from harness.user import give_away
-from sites.two_sites import FAR, MAIN, add_read_replica, enter_namespaces, two_sites
+from sites.two_sites import FAR, MAIN, enter_namespaces, two_sites
 
 PUT = ["put", "file", "x" * 256]
 # The client's site, and the arguments of median_ms in program.py.
@@ -45,7 +45,7 @@ def main() -> None:
         near.folder.parent.mkdir()
         give_away(BUILD, near.folder.parent)
         ok(cell.root("member", "add", "--read-replica", near.number, near.peer))
-        add_read_replica(cell, near)
+        cell.join(near)
         programs = {MAIN: [sites.program(MAIN, c.master().client) for c in (alone, cell)],
                     FAR: [sites.program(FAR, alone.endpoints), sites.program(FAR, near.client)]}
         for program in programs[FAR]:

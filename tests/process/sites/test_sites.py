@@ -15,8 +15,8 @@ from harness.outcome import ok
 from harness.programs import BUILD, LOCKCTL, run
 from harness.scenarios import needs_package
 from harness.tap import Skip, case, main, wait_for
-from sites.two_sites import (FAR, MAIN, Machine, Program, SiteCell, Sites, add_read_replica,
-                             enter_namespaces, gets, two_sites)
+from sites.two_sites import (FAR, MAIN, Machine, Program, SiteCell, Sites, enter_namespaces, gets,
+                             two_sites)
 
 ISOLATED = enter_namespaces()
 
@@ -34,7 +34,7 @@ def far_site() -> Iterator[tuple[Sites, SiteCell, Machine]]:
         cell = sites.start_cell("a")
         near = cell.far_machine()
         ok(cell.root("member", "add", "--read-replica", near.number, near.peer))
-        add_read_replica(cell, near)
+        cell.join(near)
         ok(cell.lockctl("put", "motd", "hello"))
         cell.wait_caught_up(near)
         yield sites, cell, near
@@ -126,7 +126,7 @@ def _() -> None:
             group.ctl("group", "move", f"in-{name}", name)
             replica = cell.new_replica(2)
             ok(cell.root("member", "add", "--read-replica", 2, replica.peer))
-            near[name] = add_read_replica(cell, replica)
+            near[name] = cell.join(replica)
         with contextlib.closing(Program(",".join(r.client for r in near.values()))) as program:
             for name, replica in near.items():
                 program("put", f"in-{name}", "new")

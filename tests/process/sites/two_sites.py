@@ -20,7 +20,6 @@ from typing import Any
 from chaos.net import DIRECT, Network, must
 from harness import forwarding
 from harness.cell import STEADY, Cell, Replica
-from harness.outcome import ok
 from harness.programs import BUILD, ENVIRONMENT
 from harness.tap import PATIENCE, wait_for
 
@@ -44,16 +43,6 @@ def enter_namespaces() -> bool:
     must("mount", "-t", "tmpfs", "none", "/run")
     must("ip", "link", "set", "lo", "up")
     return True
-
-
-def add_read_replica(cell: Cell, replica: Replica) -> Replica:
-    """Starts a replica that the cell has just accepted as a member."""
-    cell.replicas.append(replica)
-    replica.write_config()
-    ok(replica.lockd("init", "--join"))
-    replica.start()
-    cell.wait_caught_up(replica)
-    return replica
 
 
 def gets(replica: Replica) -> int:
