@@ -54,7 +54,7 @@ PARAMETERS = {  # Those before the bar are always sent, the others sometimes.
     "cell.overview": "| limit quotas_after",
     "cell.configure": "setting |",
     "client.identify": "| credential",
-    "client.forward": "",
+    "client.forward": "|",
     "group.take": "ticket |",
     "group.order": "order |",
     "group.query": "order |",

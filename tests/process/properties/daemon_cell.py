@@ -114,6 +114,12 @@ class Member(Replica):
         heartbeat_ms, lease_ms = row["times"] or (None, None)
         first = self.cell.ports[0]
         optional = {"client_cert": "optional"} if first.certificate_optional else {}
+
+        def forwards(at):
+            chosen = row["forward"] == ("further" if at else "first")
+            private = row["peer_tls"] or not self.cell.ports[at].tls
+            return {"forward": True} if chosen and private else {}
+
         fields = {
             "cell": self.cell.name,
             "replica": self.number,
@@ -124,16 +130,19 @@ class Member(Replica):
             "listen_peer": row["listen_peer"] and self.peer,
             "principal": row["principal"],
             "local_socket": row["local_socket"] and str(self.socket),
+            "local_socket_forwards": row["peer_tls"] and row["local_socket_forwards"],
+            **forwards(0),
             "tls": first.tls and {**self.tls(first.tls), **optional},
             "peer_tls": self.tls(row["peer_tls"]),
             "identities": row["identities"] and IDENTITIES,
             "operators": row["identities"] and "admins",
             "first_admin": "nobody" if self.cell.late else None,  # Too late to have any effect.
             "listeners": [
-                {"listen": address, "principal": principal,
+                {"listen": address, "principal": principal, **forwards(at),
                  **({} if tls == INHERITED else {"tls": self.tls(tls) or False}),
                  **({"advertise": address} if row["advertise"] else {})}
-                for address, (principal, tls) in zip(self.addresses[1:], LISTENERS)] or None,
+                for at, (address, (principal, tls))
+                in enumerate(zip(self.addresses[1:], LISTENERS), 1)] or None,
             "other_cells": {
                 "plain": {"tls": False},
                 "credential": {"tls": self.tls("crl"), "tls_name": "localhost",

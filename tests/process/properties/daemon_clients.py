@@ -30,7 +30,8 @@ FOR_OPERATORS = ("member.add", "member.remove", "member.promote",
                  "group.order", "group.query", "group.relay", "session.end")
 NEED_NO_RIGHT = ("cell.status", "cell.overview", "client.identify", "session.open", "session.bind",
                  "session.keepalive", "session.close", "cache.begin", "cache.ack", "watch.remove",
-                 "lock.list", "lock.cancel", "node.close", "group.take", "session.list")
+                 "lock.list", "lock.cancel", "node.close", "group.take", "session.list",
+                 "client.forward")
 ABOUT_NODES = ("no_node", "exists", "conflict", "locked", "lock_delay", "stale_handle", "not_empty",
                "wrong_kind", "no_acl")
 HIDDEN = ("version", "revision", "slot_applied", "nodes", "content_bytes", "sessions", "locks_held")
@@ -268,6 +269,9 @@ class Client:
             self.counts["a client is over its limit"] += 1
 
     def check_notice(self, notice):
+        if notice["method"] == "client.leave":
+            assert notice["params"] == {}
+            return
         event = notice["params"].get("event", {})
         if self.standing < USER and not self.may_gain_rights:
             assert self.standing == RIGHTLESS and self.vault.cell.in_group, "it can't watch"
@@ -293,8 +297,9 @@ class Client:
         if method == "cell.status" and self.identity.port is not LOCAL:
             assert result["digest"] == "" or result["revision"] == 0, "only root sees the digest"
         if self.standing == STRANGER:
-            assert method == "cell.status", "it has no principal"
-            assert not any(result[name] for name in HIDDEN), "the status must be hidden"
+            assert method in ("cell.status", "client.forward"), "it has no principal"
+            assert method == "client.forward" or not any(result[name] for name in HIDDEN), (
+                "the status must be hidden")
         if self.standing == PRIVILEGED or self.may_gain_rights:
             return
         assert method not in FOR_OPERATORS, "it isn't an operator"

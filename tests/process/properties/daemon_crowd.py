@@ -109,7 +109,7 @@ class Crowd:
             if self.random.randrange(12) == 0:
                 client.transfer()
                 client.close()
-            elif (client.status() or {}).get("serving"):
+            elif (status := client.status() or {}).get("serving") and "via" not in status:
                 client.cell.last_master = replica
         if self.random.randrange(6) == 0:
             self.browse(replica)
@@ -177,11 +177,12 @@ class Crowd:
                 status = client.status()
                 if client.standing < USER and not client.cell.in_group:
                     client.wait(lambda: not client.outstanding)
-                if status is None or status["role"] != role:
+                if status is None or ("follower" if "via" in status else status["role"]) != role:
                     # A successful handover would interrupt every retry of this batch.
                     if "cell.transfer" in methods[:6] and client.cell.master() is not master:
                         methods.remove("cell.transfer")
                     break
+                self.counts["a client is forwarded"] += "via" in status
                 del methods[:6]
             return not methods
 

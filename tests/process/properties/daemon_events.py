@@ -282,7 +282,7 @@ def _(crowd, cell):
     vault.write("/shelf/slot")
     client = crowd.new_client(with_credential(cell, "user"), cell)
 
-    def is_refused(outcome, method, **params):
+    def has_outcome(outcome, method, **params):
         client.connect(cell.master())
         client.wait(lambda: not client.outstanding)
         if method == "lock.acquire":
@@ -292,10 +292,12 @@ def _(crowd, cell):
     stale = {"name": name, "if_generation": 1}
     for method, params in (("node.put", {**stale, "content": ""}), ("node.delete", stale),
                            ("node.txn", {"then": [{"op": "delete", **stale}]})):
-        crowd.until("a conflict", functools.partial(is_refused, "conflict", method, **params))
+        crowd.until("a conflict", functools.partial(has_outcome, "conflict", method, **params))
+    # A short queue of commands may have refused the session that connect() asks for.
+    crowd.until("a session", lambda: has_outcome("ok", "session.open", lease_ms=60_000))
     wait_for("a holder that will fail", lambda: vault.hold_briefly(name), 30)
     crowd.until("a lock-delay",
-                lambda: is_refused("lock_delay", "lock.acquire", name=name, wait_ms=0))
+                lambda: has_outcome("lock_delay", "lock.acquire", name=name, wait_ms=0))
     client.close()
 
 

@@ -46,7 +46,7 @@ EVENTS_EACH = 3
 SITUATIONS = (
     *EVENTS, "a follower behind the log installs a snapshot", "a page is read",
     "a client is over its limit", "an existing and a missing secret are compared",
-    "a group is tried", "the late settings have a master",
+    "a client is forwarded", "a group is tried", "the late settings have a master",
     *(f"{kind} calls every method at a {role} replica"
       for kind in KINDS for role in ("master", "follower")),
     *(f"outcome {outcome}" for outcome in ("ok", "denied", "not_master", "moved")))
@@ -202,8 +202,9 @@ def try_group(seed, east, west):
         cell.in_group = True
     for name in "ab":
         east.put(f"/{name}", kind="directory")
-    group("create", "prod")
-    group("add", west.endpoints)
+    hides_addresses = east.row["forward"] == "first"
+    group("create", "prod", *("--advertise", east.endpoints) * hides_addresses)
+    group("add", west.endpoints, *("--advertise", west.endpoints) * hides_addresses)
     for name, cell in (("a", east), ("b", west), ("vault", west), ("shelf", west)):
         group("move", name, cell.name)
     vault = Vault(west)
