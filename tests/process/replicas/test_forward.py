@@ -16,6 +16,7 @@ from harness.rpc import RpcError
 from harness.tap import PATIENCE, case, main, wait_for
 
 LEAVE = {"jsonrpc": "2.0", "method": "client.leave", "params": {}}
+HOLD_S = 8  # For so long, a replica with the settings STEADY or FIRM tries to forward a client.
 SHAPES = {"plain": {"plain": True}, "protected": {}}
 
 
@@ -304,10 +305,18 @@ def _():
         connections = [stack.enter_context(follower.connect())
                        for follower in cell.followers() for _ in range(250)]
         master.kill()
+        began = time.monotonic()
         for c in connections:
             c.request("client.forward")
-        masters = {c.answer(PATIENCE * 20)["result"]["master_id"] for c in connections}
+        masters = set()
+        for c in connections:
+            answer = c.answer(PATIENCE * 20)
+            if "error" in answer:  # On a busy machine, the handshakes outlast the hold.
+                assert time.monotonic() - began >= HOLD_S, answer
+                assert "doesn't answer at its peer port" in answer["error"]["message"], answer
+            masters.add((answer.get("result") or c.call("client.forward"))["master_id"])
         assert masters == {cell.master().number}, masters
+        assert "peer.refused" not in cell.master().log()
         cell.restart_killed()
         await_followers(cell)
         for c in connections:

@@ -223,8 +223,8 @@ def answer_of(master, line, context=None):
     with socket.create_connection(parse_address(master.peer), PATIENCE * 10) as plain:
         plain.sendall(b"T" if context else b"F")
         with context.wrap_socket(plain) if context else plain as link:
-            link.sendall(line)
-            with contextlib.suppress(ConnectionError):
+            with contextlib.suppress(ConnectionError):  # The first byte may be reason enough.
+                link.sendall(line)
                 return link.makefile("rb").readline().decode()
             return ""
 
