@@ -76,14 +76,17 @@ static bool may_dial(struct conn_forward *f)
         return false;
     }
     const bool has_room = conns_have_room(all, is_local(c));
-    if (!has_room && f->client != NULL) {
+    if (c->state == CONN_DEAD) {
+        return false;
+    }
+    if (!has_room) {
         snprintf(detail, sizeof detail,
                  "this replica has too many connections to forward another: at most %u "
                  "(clients_max), and each forwarded client takes two; try again later",
                  all->clients_max);
         refuse_link(f, WIRE_OVERLOADED, detail, strlen(detail));
     }
-    return has_room && f->client != NULL;
+    return has_room;
 }
 
 void conn_link_dial(struct conn_forward *f, uint64_t now_ms)
