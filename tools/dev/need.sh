@@ -13,11 +13,12 @@ BUILD_PACKAGES=(gcc libc6-dev meson ninja-build pkg-config python3
 # The tests of tools/test.sh without --all need only these, none of which has a service or a timer.
 QUICK_TEST_PACKAGES=(openssl binutils libcmocka-dev netcat-openbsd python3-aiorpcx util-linux
     libuv1-dev libsystemd-dev python3-pytest python3-jsonschema zstd)
+RELEASE_PACKAGES=(uthash-dev) # For builds of earlier releases.
 TEST_PACKAGES=("${QUICK_TEST_PACKAGES[@]}" clang libclang-rt-14-dev g++ man-db mandoc
     bash-completion spin iproute2 nftables valgrind clang-tidy cppcheck flake8 shellcheck
     mypy python3-typeshed python3-mesonpy python3-pip sqlite3 jq
     python3-gevent python3-eventlet python3-gunicorn python3-celery python3-flask
-    python3-pytest-xdist mkdocs)
+    python3-pytest-xdist mkdocs "${RELEASE_PACKAGES[@]}")
 PACKAGE_PACKAGES=(dpkg-dev debhelper dh-python fakeroot lintian po-debconf)
 DRILL_PACKAGES=(mmdebstrap systemd-container iproute2)
 
