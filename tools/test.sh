@@ -186,6 +186,7 @@ fi
 need_packages "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}" "${PACKAGE_PACKAGES[@]}" \
     "${DRILL_PACKAGES[@]}" || exit 1
 need_programs prometheus "$root/build-prometheus" || exit 1
+need_programs haproxy "$root/build-haproxy" || exit 1
 title "Builds"
 bash -c 'build build' >"$results/build.log" 2>&1 || { tail -n 60 "$results/build.log" && exit 1; }
 named_case "gcc builds with ASan and UBSan, without a warning" \

@@ -42,14 +42,11 @@ slow_process_tests = [
   'lockctl_acl', 'grants', 'fencing', 'disk', 'archives', 'install', 'read_levels', 'limits', 'handover',
   'slips', 'overload', 'pause', 'notify', 'top', 'old_copy', 'listings', 'backup_levels',
   'backups', 'setup_drills', 'lockctl_users', 'lockcheck', 'monitoring', 'released_twophase', 'diagnoses',
-  'read_replicas',
-  'sites', 'publish',
-  'mixed_group', 'forward', 'forward_identity', 'forward_random',
+  'read_replicas', 'publish', 'mixed_group', 'forward', 'forward_identity', 'forward_random',
   'forwarded_clients',
 ]
 process_tests = slow_process_tests + [
-  'files', 'sync', 'implicit', 'guides',
-  'one_address',
+  'files', 'sync', 'implicit', 'guides', 'one_address',
   'ending', 'rollout', 'signals', 'ephemeral_library',
   'lock', 'identity', 'founding', 'sessions', 'cache', 'tls', 'lockctl', 'twophase', 'audit', 'access',
   'protocol', 'elect', 'txn', 'group_reach', 'failover_features', 'watch', 'client_page', 'cert',
@@ -81,7 +78,9 @@ if get_option('b_sanitize') == 'none'
   unsanitized_needs = [process_needs, trace_shim_lib]
   # These run programs in Python, which can't load a library with sanitizers by themselves.
   if is_variable('python_native')
-    unsanitized_tests += {'recipes': ['recipes'], 'start': ['start'],
+    unsanitized_tests += {'recipes': ['recipes'], 'start': ['start'], 'sites': ['sites'],
+                          'haproxy': ['haproxy'],
+                          'forwarded_python': ['forwarded_clients', 'Python'],
                           'scenarios-in-group': ['scenarios', 'between the cells of a group']}
     unsanitized_needs += python_native
   endif

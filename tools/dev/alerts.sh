@@ -20,6 +20,5 @@ if [ $# -gt 0 ]; then
 fi
 need_programs prometheus "$root/build-prometheus"
 need_programs nginx "$root/build-nginx"
-PATH=$PATH:$root/build-nginx/usr/sbin:/usr/sbin
 exec /usr/bin/python3 "$root/tests/process/alerts/main.py" "$build/lockd/lockd" \
     "$build/tools/lockctl"

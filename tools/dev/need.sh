@@ -14,11 +14,13 @@ BUILD_PACKAGES=(gcc libc6-dev meson ninja-build pkg-config python3
 QUICK_TEST_PACKAGES=(openssl binutils libcmocka-dev netcat-openbsd python3-aiorpcx util-linux
     libuv1-dev libsystemd-dev python3-pytest python3-jsonschema zstd)
 RELEASE_PACKAGES=(uthash-dev) # For builds of earlier releases.
+# The libraries of HAProxy, which need_programs only unpacks.
+HAPROXY_PACKAGES=(liblua5.3-0 libopentracing-c-wrapper0 libpcre2-8-0)
 TEST_PACKAGES=("${QUICK_TEST_PACKAGES[@]}" clang libclang-rt-14-dev g++ man-db mandoc
     bash-completion spin iproute2 nftables valgrind clang-tidy cppcheck flake8 shellcheck
     mypy python3-typeshed python3-mesonpy python3-pip sqlite3 jq
     python3-gevent python3-eventlet python3-gunicorn python3-celery python3-flask
-    python3-pytest-xdist mkdocs "${RELEASE_PACKAGES[@]}")
+    python3-pytest-xdist mkdocs "${RELEASE_PACKAGES[@]}" "${HAPROXY_PACKAGES[@]}")
 PACKAGE_PACKAGES=(dpkg-dev debhelper dh-python fakeroot lintian po-debconf)
 DRILL_PACKAGES=(mmdebstrap systemd-container iproute2)
 
@@ -61,6 +63,7 @@ need_packages() {
 # only unpacked into DIR, because its installation would start a service.
 need_programs() {
     local package=$1 folder=$2
+    PATH=$PATH:/usr/sbin
     if ! command -v apt-get >/dev/null || [ -z "$(missing_packages "$package")" ]; then
         return 0
     fi
@@ -72,5 +75,5 @@ need_programs() {
         (cd "$folder" && apt-get -qq download "$package" && dpkg-deb -x "$package"_*.deb new &&
             mv new/usr usr) || return 1
     fi
-    PATH=$folder/usr/bin:$PATH
+    PATH=$folder/usr/bin:$folder/usr/sbin:$PATH
 }

@@ -23,7 +23,8 @@ def hidden(cell: Cell, silent: bool, **changes: Any) -> Iterator[list[socket.soc
             if silent:
                 hole.listen(1000)
             replica.kill()
-            replica.write_config(advertise=f"{cell.host}:{hole.getsockname()[1]}", **changes)
+            replica.write_config(advertise=f"{cell.host}:{hole.getsockname()[1]}",
+                                 http=replica.http, **changes)
         cell.restart_killed()
         forwarding.await_followers(cell)
         yield holes
