@@ -388,7 +388,8 @@ def _():
 # closes what it doesn't have learns nothing, because the answer is the same for any name.
 ALLOWED = {"session.open", "session.keepalive", "session.close", "lock.list", "lock.cancel",
            "lock.release", "node.close", "watch.remove", "cache.begin", "cache.ack", "cell.status",
-           "cell.overview", "client.identify", "session.bind", "session.list", "group.take"}
+           "cell.overview", "client.identify", "session.bind", "session.list", "group.take",
+           "client.forward"}
 
 
 @case("with a valid certificate and no rights, nothing can be read or changed", seconds=90)
