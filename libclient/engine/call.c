@@ -515,7 +515,7 @@ void call_send(struct call *c, uint64_t now_ms)
     list_push_back(&c->queue->sent, &c->at);
     count_sent(c, /* sent= */ true);
     call_set_timer(c);
-    link_request_sent(e, now_ms);
+    silence_request_sent(e, now_ms);
     if (c->request.method == OP_SESSION_KEEPALIVE) {
         session_set_timer(c->session);
     }

@@ -4,6 +4,7 @@
  *
  *     engine.c        lifetime, the interface to the driver, timers, events
  *     link.c          the one connection: find the master, supervise it, leave it
+ *     silence.c       when to probe a silent connection, and when to leave it
  *     endpoints.c     which endpoint to try next
  *     nearby.c        a second connection, for weak reads at a nearby read replica
  *     forwarding.c    whether to go to the master directly, or through a follower
@@ -37,6 +38,7 @@
 #include "libclient/group/group.h"
 #include "libclient/group/types.h"
 #include "libclient/engine/link.h"
+#include "libclient/engine/silence.h"
 #include "libclient/engine/nearby.h"
 #include "libclient/engine/watch.h"
 #include "libclient/shared/invalid.h"

@@ -25,23 +25,7 @@
  * with the first replica that can answer them, in state REPLICA, until a call needs the
  * master.
  *
- * If an answer is due and no bytes arrive, the client sends cell.status as a probe.  If the
- * probe isn't answered either, the client leaves.  A master answers a probe at once, even
- * while it waits for its disk or its peers.  So a fraction of a second is enough to tell a
- * hung master from a busy one.  The client waits longer only while one-shot commands are
- * unanswered, because leaving would make their outcomes unknown.
- *
- * If the search leads back to the same master, that master was only slow.  Its timeout then
- * doubles each time, up to that of a new connection.  Otherwise the clients of an overloaded
- * master would keep reconnecting and add to its load.
- *
- * With TLS, a single new connection adds as much load as hundreds of requests, and after a
- * fail-over all clients come to the new master at the same time.  So they give it more time at
- * first.
- *
- * A client with CROWDED_CALLS unanswered calls also gives a new master more time, because leaving
- * would send all those calls again.  The timeouts don't follow a master's usual delay, because that
- * delay says little about a stall.
+ * silence.c decides when a connection in use has been silent for too long.
  */
 #include "libclient/engine/internal.h"
 
@@ -59,13 +43,6 @@ enum {
     SHORT_LIVED_DOUBLINGS = 5, /* Limit on doubling the pause when connections keep breaking. */
     TOO_OLD_STAY_MS = 200,     /* Minimum stay with a replica whose state is too old. */
     TIMEOUT_DOUBLINGS = 2,     /* Limit on doubling the timeouts. */
-    IDLE_DOUBLINGS = 4,        /* Limit on doubling the time between probes. */
-    SILENT_MS = 300,           /* Silence before a probe, and the timeout of the probe. */
-    WATCHES_QUIET_MS = 6000,   /* Silence before a probe if there are only watches: the master
-                                * reports progress every 5 s. */
-    SETTLING_MS = 5000,        /* With TLS, a replica has so long to get through the requests of
-                                * all clients ... */
-    CROWDED_CALLS = 256,       /* ... and also if so many of this client are unanswered. */
     MEMBERS_MS = 60000,        /* Longest interval between requests for the list of members. */
 };
 
@@ -130,8 +107,8 @@ static bool is_needed(const struct engine *e)
  * and the round comes to it anyway. */
 static uint64_t connect_timeout_ms(const struct engine *e)
 {
-    if (endpoints_is_doubtful(&e->endpoints) && e->config.connect_ms > SILENT_MS) {
-        return SILENT_MS;
+    if (endpoints_is_doubtful(&e->endpoints) && e->config.connect_ms > SILENCE_MS) {
+        return SILENCE_MS;
     }
     const uint32_t rounds = e->link.rounds / e->endpoints.count;
     const uint32_t doublings =
@@ -139,27 +116,9 @@ static uint64_t connect_timeout_ms(const struct engine *e)
     return (uint64_t)e->config.connect_ms << doublings;
 }
 
-/* The timeout for a replica that has accepted a connection, and so isn't gone. */
-static uint64_t patient_timeout_ms(const struct engine *e)
+uint64_t link_patient_timeout_ms(const struct engine *e)
 {
     return (uint64_t)e->config.connect_ms << TIMEOUT_DOUBLINGS;
-}
-
-/* How long a connection may be silent while an answer is due.  While one-shot commands are
- * unanswered, the full timeout applies, since leaving would make their outcomes unknown.
- *
- * A new master first receives the unanswered requests of all clients again.  Acquires that wait
- * get no reply, and a probe comes behind them.  A client that left would send them all again.
- */
-static uint64_t silence_timeout_ms(const struct engine *e, uint64_t now_ms)
-{
-    const uint64_t limit_ms = e->config.connect_ms;
-    if (now_ms - e->link.ready_ms < SETTLING_MS &&
-        (e->config.tls || e->in_flight >= CROWDED_CALLS)) {
-        return patient_timeout_ms(e);
-    }
-    const uint64_t ms = (uint64_t)SILENT_MS << e->link.silence_doublings;
-    return e->one_shots > 0 || ms > limit_ms ? limit_ms : ms;
 }
 
 static void enter_state(struct engine *e, enum link_state state, uint64_t timer_ms)
@@ -313,7 +272,7 @@ void link_on_lost(struct engine *e, uint64_t now_ms, const char *why)
 static void probe_master(struct engine *e, uint64_t now_ms)
 {
     const bool patient = e->config.tls && !endpoints_is_doubtful(&e->endpoints);
-    await(e, LINK_PROBING, now_ms, patient ? patient_timeout_ms(e) : connect_timeout_ms(e));
+    await(e, LINK_PROBING, now_ms, patient ? link_patient_timeout_ms(e) : connect_timeout_ms(e));
     call_detach(e->link.probe); /* In state REPLICA a probe may be under way already. */
     call_send(e->link.probe, now_ms);
 }
@@ -328,7 +287,7 @@ void link_on_accepted(struct engine *e, uint64_t now_ms)
         e->link.forwarding.is_trial || (!endpoints_is_doubtful(&e->endpoints) && !defers);
     e->link.is_accepted = true;
     if (e->link.state == LINK_CONNECTING && is_patient) {
-        await(e, LINK_CONNECTING, now_ms, patient_timeout_ms(e));
+        await(e, LINK_CONNECTING, now_ms, link_patient_timeout_ms(e));
     }
 }
 
@@ -677,22 +636,6 @@ void link_too_old(struct engine *e, uint64_t now_ms)
 
 /* -------------------------------------------------------------- supervising */
 
-void link_request_sent(struct engine *e, uint64_t now_ms)
-{
-    struct link *l = &e->link;
-    if (e->in_flight == 1) {
-        l->received_ms = now_ms;
-    }
-    if (l->probe->state != CALL_SENT) {
-        l->idle_probes = 0;
-    }
-    const uint64_t check_ms = now_ms + silence_timeout_ms(e, now_ms);
-    const bool is_in_use = l->state == LINK_READY || l->state == LINK_REPLICA;
-    if (is_in_use && (!timer_set(&l->timer) || l->timer.at_ms > check_ms)) {
-        timers_set(&e->timers, &l->timer, check_ms);
-    }
-}
-
 /* No answer is due.  Closes the connection if it is no longer needed. */
 static void supervise_idle(struct engine *e, uint64_t now_ms)
 {
@@ -703,42 +646,6 @@ static void supervise_idle(struct engine *e, uint64_t now_ms)
         link_stop(e, now_ms);
     } else {
         timers_set(&e->timers, &e->link.timer, until_ms);
-    }
-}
-
-/* How long the connection may be silent before a probe.  If only waiting acquires are
- * unanswered, silence is normal, so each answered probe doubles the time to the next.
- * KeepAlives also detect a lost master. */
-static uint64_t ms_before_probe(const struct engine *e, uint64_t now_ms)
-{
-    const uint32_t idle_probes =
-        e->link.idle_probes < IDLE_DOUBLINGS ? e->link.idle_probes : (uint32_t)IDLE_DOUBLINGS;
-    return e->answers_due > 0 ? silence_timeout_ms(e, now_ms)
-           : e->in_flight > 0 ? (uint64_t)SILENT_MS << idle_probes
-                              : WATCHES_QUIET_MS;
-}
-
-static void supervise(struct engine *e, uint64_t now_ms)
-{
-    struct link *l = &e->link;
-    const uint64_t quiet_ms = ms_before_probe(e, now_ms);
-    const uint64_t timeout_ms = silence_timeout_ms(e, now_ms);
-    if (e->in_flight == 0 && list_empty(&e->watches.set)) {
-        supervise_idle(e, now_ms);
-    } else if (now_ms < l->received_ms + quiet_ms) {
-        timers_set(&e->timers, &l->timer, l->received_ms + quiet_ms);
-    } else if (l->probe->state != CALL_SENT) {
-        call_send(l->probe, now_ms);
-        l->silent_since_ms = now_ms;
-        timers_set(&e->timers, &l->timer, now_ms + timeout_ms);
-    } else if (l->silent_since_ms < l->probe->sent_ms) { /* Was sent to list the members. */
-        l->silent_since_ms = now_ms;
-        timers_set(&e->timers, &l->timer, now_ms + timeout_ms);
-    } else if (now_ms < l->silent_since_ms + timeout_ms) {
-        timers_set(&e->timers, &l->timer, l->silent_since_ms + timeout_ms);
-    } else {
-        l->silent_epoch = l->epoch;
-        link_leave(e, now_ms, "it has stopped responding");
     }
 }
 
@@ -766,7 +673,11 @@ void link_tick(struct engine *e, uint64_t now_ms)
         break;
     case LINK_READY:
     case LINK_REPLICA:
-        supervise(e, now_ms);
+        if (e->in_flight == 0 && list_empty(&e->watches.set)) {
+            supervise_idle(e, now_ms);
+        } else {
+            silence_check(e, now_ms);
+        }
         break;
     case LINK_LEAVING:
         drop_connection(e, now_ms);

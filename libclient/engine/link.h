@@ -70,6 +70,8 @@ void link_free(struct engine *e);
 
 bool link_connected(const struct link *l);
 size_t link_unsent(const struct link *l); /* In bytes. */
+/* The timeout for a replica that has accepted a connection, and so isn't gone. */
+uint64_t link_patient_timeout_ms(const struct engine *e);
 
 /* Connects if there is a reason to, and sends the calls that may be sent.  Call after any
  * change. */
@@ -77,8 +79,6 @@ void link_update(struct engine *e, uint64_t now_ms);
 /* Like link_update(), but without updating the other engines of a group. */
 void link_update_alone(struct engine *e, uint64_t now_ms);
 void link_tick(struct engine *e, uint64_t now_ms);
-/* Call after sending a request: the link then detects a silent connection. */
-void link_request_sent(struct engine *e, uint64_t now_ms);
 
 /* Call when a call has timed out before it was sent.  If no connection attempt has failed yet,
  * records what the link is waiting for, as the client's trouble. */
