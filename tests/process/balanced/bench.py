@@ -15,8 +15,6 @@ from harness.measuring import LOCKBENCH, show
 from harness.outcome import ok
 
 LEASE_S = 3
-# A restarted replica votes only after a master lease, in case it had promised one before.
-RESTART_S = 1.0
 WORKLOADS = [f"{workload} --clients {clients}" for workload in ("get", "put", "lock")
              for clients in ("1", "32", "256", "256 --connections 4")]
 
@@ -25,11 +23,9 @@ def measure_failovers(balancer: Balancer, count: int) -> None:
     rows = []
     with Clients(balancer, LEASE_S) as clients:
         for name, event in {"Transfers": clients.transfer, "Kills": clients.kill_master}.items():
-            before, gaps = clients.report(), []
-            for _ in range(count):
-                time.sleep(RESTART_S)
-                gaps.append(event().gap_s)
-            time.sleep(LEASE_S)
+            before = clients.report()
+            gaps = [event().gap_s for _ in range(count)]
+            time.sleep(LEASE_S)  # A holder may notice a loss only when its lease ends.
             after = clients.report()
             rows.append([f"{count} {name.lower()}", f"{statistics.median(gaps):.3f}",
                          f"{max(gaps):.3f}", str(after.lost - before.lost),
