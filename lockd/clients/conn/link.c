@@ -76,7 +76,7 @@ static bool may_dial(struct conn_forward *f)
         return false;
     }
     const bool has_room = conns_have_room(all, is_local(c));
-    if (c->state == CONN_DEAD) {
+    if (c->state == CONN_DEAD) { /* Making room has closed this very client. */
         return false;
     }
     if (!has_room) {

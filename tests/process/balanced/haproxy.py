@@ -29,7 +29,7 @@ class Balancer:
         self.cell = cell
         self.address = f"{cell.host}:{cell.port + 50}"
         self.statistics = f"{cell.host}:{cell.port + 51}"
-        self.master_address = f"{cell.host}:{cell.port + 52}"  # Probes /masterz instead.
+        self.master_address = f"{cell.host}:{cell.port + 52}"  # Leads only to the master.
 
     def config(self) -> str:
         text = manual.blocks(manual.section("operating/balancers.md", "HAProxy"), "haproxy")[0]

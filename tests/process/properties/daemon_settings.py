@@ -36,8 +36,8 @@ SETTINGS = {  # None is the default.
     "peer_tls": (None, "ca", "crl"),
     "identities": (None, True),
     "listeners": (0, 1, 7),
-    "forward": (None, "first", "further"),  # The ports, unless they have TLS and the peers don't.
-    "local_socket_forwards": (None, True),  # Unless the peers have no TLS.
+    "forward": (None, "first", "further"),  # Which ports forward.  Those with TLS need peer_tls.
+    "local_socket_forwards": (None, True),  # Applies only with peer_tls.
     "other_cells": (None, "plain", "credential"),
     "limits": (None, "widest", "narrow"),
     "audit": (None, "file", "reads"),

@@ -16,7 +16,7 @@ from harness.rpc import RpcError
 from harness.tap import PATIENCE, case, main, wait_for
 
 LEAVE = {"jsonrpc": "2.0", "method": "client.leave", "params": {}}
-HOLD_S = 8  # For so long, a replica with the settings STEADY or FIRM tries to forward a client.
+HOLD_S = 8  # How long a follower with the settings STEADY tries to forward a client.
 SHAPES = {"plain": {"plain": True}, "protected": {}}
 
 

@@ -223,7 +223,7 @@ def answer_of(master, line, context=None):
     with socket.create_connection(parse_address(master.peer), PATIENCE * 10) as plain:
         plain.sendall(b"T" if context else b"F")
         with context.wrap_socket(plain) if context else plain as link:
-            with contextlib.suppress(ConnectionError):  # The first byte may be reason enough.
+            with contextlib.suppress(ConnectionError):  # The master may close after one byte.
                 link.sendall(line)
                 return link.makefile("rb").readline().decode()
             return ""
