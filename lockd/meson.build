@@ -20,6 +20,13 @@ service_sources = files(
 service_lib = static_library('service', service_sources,
   include_directories: root, link_with: [lease_lib, paxos_lib])
 
+# The mover is pure, so lockctl, the simulator and unit tests link it too.
+mover_lib = static_library('mover',
+  'mover/change.c', 'mover/decide.c', 'mover/goal.c', 'mover/migrate.c', 'mover/mover.c',
+  'mover/names.c', 'mover/prepare.c', 'mover/settle.c', 'mover/survey.c', 'mover/target.c',
+  'mover/window.c',
+  include_directories: root)
+
 # What is on disk, and the thread that writes it.
 store_sources = files(
   'store/backup.c', 'store/backup_open.c', 'store/common.c', 'store/copy.c', 'store/disk.c',

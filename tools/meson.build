@@ -1,11 +1,3 @@
-# The mover is pure, so the simulator and unit tests link it too.
-mover_lib = static_library('mover',
-  'lockctl/mover/change.c', 'lockctl/mover/decide.c', 'lockctl/mover/goal.c',
-  'lockctl/mover/migrate.c', 'lockctl/mover/mover.c', 'lockctl/mover/names.c',
-  'lockctl/mover/prepare.c', 'lockctl/mover/settle.c', 'lockctl/mover/survey.c',
-  'lockctl/mover/target.c', 'lockctl/mover/window.c',
-  include_directories: root)
-
 # It contains the client library, because commands for operators use its raw clients.
 lockctl_libs = [mover_lib, client_libs, wire_lib, store_lib, lease_lib, paxos_lib]
 lockctl_exe = executable('lockctl',

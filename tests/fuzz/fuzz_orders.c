@@ -13,7 +13,7 @@
 #include "tests/fuzz/fuzz.h"
 
 #include "lease/group/internal.h"
-#include "tools/lockctl/mover/mover.h"
+#include "lockd/mover/mover.h"
 
 enum { CELLS = 3, STEPS_MAX = 16, ACTIONS_MAX = 80, SESSIONS = 2, SPACE = 8192 };
 

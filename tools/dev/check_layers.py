@@ -68,6 +68,9 @@ TABLE = (
      Only(FIVE | {"stdio.h", "stdarg.h", "inttypes.h"})),
     ("lease/*", ["lease/*", "paxos/base/*"], Only(FIVE)),
     ("lockd/core/*", ["paxos/*", "lease/*", "lockd/core/*", "lockd/store/store.h"], Only(FIVE)),
+    # The mover is pure, except that it uses the heap.
+    ("lockd/mover/*", ["lockd/mover/*", "lease/api/*", "paxos/base/*"],
+     Only(FIVE | {"stdio.h", "stdarg.h", "inttypes.h", "stdlib.h"})),
 
     # The daemon's shell: only one module uses each third-party library.
     ("lockd/store/store.h", ["paxos/*", "lease/*"], Only(FIVE)),
@@ -180,13 +183,10 @@ TABLE = (
     ("tools/check/*", ["tools/check/*", "lease/types.h", "lease/command.h", "lease/lease.h",
                        "paxos/base/*"],
      Except({"ev.h", "sqlite3.h", "pthread.h"} | SOCKETS)),
-    # The mover is pure, except that it uses the heap.
-    ("tools/lockctl/mover/*", ["tools/lockctl/mover/*", "lease/api/*", "paxos/base/*"],
-     Only(FIVE | {"stdio.h", "stdarg.h", "inttypes.h", "stdlib.h"})),
     ("tools/lockctl/commands/group/*",
      ["tools/lockctl/*", "lease/api/*", "libclient/shared/nearest.h", "libclient/lockd.h",
       "libclient/shared/wire/wire.h", "libclient/shared/tls/credential.h", "paxos/base/*",
-      "paxos/types.h"],
+      "paxos/types.h", "lockd/mover/mover.h"],
      Except({"ev.h", "sqlite3.h", "xxhash.h", "pthread.h"} | SOCKETS)),
     # They send requests of the protocol through liblockd's raw clients, and open no socket.
     (("tools/lockctl/client/cell*", "tools/lockctl/output/text.h"),

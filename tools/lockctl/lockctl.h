@@ -12,7 +12,6 @@
  *       write/      put, create, mkdir, cp, mv, txn
  *     client/     sends requests to the cell, and waits for the answers
  *     output/     prints results and errors, as text or JSON
- *     mover/      the protocol that migrates directories between the cells of a group
  *     os/         child processes, new files, the clock
  */
 #ifndef TOOLS_LOCKCTL_LOCKCTL_H

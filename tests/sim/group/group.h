@@ -28,7 +28,7 @@
 #include "libclient/shared/wire/wire.h"
 #include "tests/sim/cell/replica.h"
 #include "tests/sim/world/run.h"
-#include "tools/lockctl/mover/mover.h"
+#include "lockd/mover/mover.h"
 
 #define GROUP_NAME "g"
 

@@ -13,7 +13,7 @@
 #include "lease/group/group.h"
 #include "paxos/base/rng.h"
 #include "tests/unit/lease/reload.h"
-#include "tools/lockctl/mover/mover.h"
+#include "lockd/mover/mover.h"
 
 enum { A, B, C, D, CELLS };
 enum { NAME_SIZE = 16, NOTES_SIZE = 4096, WATCHED_MAX = 16, ACTIONS_MAX = 2000000 };

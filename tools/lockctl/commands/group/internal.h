@@ -2,7 +2,7 @@
  *
  * internal.h -- the functions shared by the files of the command `lockctl group`.
  *
- * group.c turns the command line into a goal for the mover (mover/mover.h), the state machine that
+ * group.c turns the command line into a goal for the mover (lockd/mover/), the state machine that
  * changes the shard map and migrates directories.  drive.c runs the mover over the connections of
  * remote.h.  copy_acls.c copies access control lists between cells when the mover asks for that,
  * and show.c prints the state that the mover has read.
@@ -11,7 +11,7 @@
 #define TOOLS_LOCKCTL_COMMANDS_GROUP_INTERNAL_H
 
 #include "tools/lockctl/commands/group/remote.h"
-#include "tools/lockctl/mover/mover.h"
+#include "lockd/mover/mover.h"
 
 /* Runs the mover (the state machine for map changes and migrations) until it reaches `goal` or
  * fails, and prints its progress messages and its result. */

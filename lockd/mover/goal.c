@@ -3,7 +3,7 @@
  * goal.c -- validates the names, endpoints and weight in the mover's goal (the task that an
  * operator has given to `lockctl group`), before any request is sent to a cell.
  */
-#include "tools/lockctl/mover/internal.h"
+#include "lockd/mover/internal.h"
 
 static bool has_any(struct bytes text, const char *bytes, size_t count)
 {

@@ -7,7 +7,7 @@
  * seen so far.  It asks each cell once, and waits for an unresponsive cell only when a later step
  * needs that cell.  So a cell that is down blocks nothing that can be done without it.
  */
-#include "tools/lockctl/mover/internal.h"
+#include "lockd/mover/internal.h"
 
 static void ask_next(struct mover *m);
 static void on_look(struct mover *m);

@@ -3,7 +3,7 @@
  * decide.c -- compares the state of the group with the mover's goal, and chooses what to do next:
  * change the shard map, copy ACLs between cells, migrate directories, or finish.
  */
-#include "tools/lockctl/mover/internal.h"
+#include "lockd/mover/internal.h"
 
 #include <inttypes.h>
 

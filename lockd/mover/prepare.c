@@ -6,7 +6,7 @@
  * The change begins by stopping all cells from creating top-level names ("sealing" them).  So the
  * mover must not begin a change that it can't finish.
  */
-#include "tools/lockctl/mover/internal.h"
+#include "lockd/mover/internal.h"
 
 #include <inttypes.h>
 

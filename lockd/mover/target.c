@@ -6,7 +6,7 @@
  * The target is the newest known map with the goal applied to it.  The newest map may be that of an
  * interrupted change, in which case the next change completes that one too.
  */
-#include "tools/lockctl/mover/internal.h"
+#include "lockd/mover/internal.h"
 
 #include <inttypes.h>
 #include <stdio.h>

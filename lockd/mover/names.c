@@ -3,7 +3,7 @@
  * names.c -- reads the top-level names of the cells, page by page, into a sortable list for the
  * mover (the state machine that plans migrations and map changes).
  */
-#include "tools/lockctl/mover/internal.h"
+#include "lockd/mover/internal.h"
 
 #include <stdlib.h>
 

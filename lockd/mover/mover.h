@@ -18,8 +18,8 @@
  *         MOVER_END:        break
  *     }
  */
-#ifndef TOOLS_LOCKCTL_MOVER_MOVER_H
-#define TOOLS_LOCKCTL_MOVER_MOVER_H
+#ifndef LOCKD_MOVER_MOVER_H
+#define LOCKD_MOVER_MOVER_H
 
 #include "lease/api/group_order.h"
 

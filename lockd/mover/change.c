@@ -9,7 +9,7 @@
  * interrupted change is never resumed: a new change is started, and supersedes the old one in each
  * cell.
  */
-#include "tools/lockctl/mover/internal.h"
+#include "lockd/mover/internal.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -16,10 +16,10 @@
  * step, or with exactly one call, such as mover_send() or mover_retry(), that sets an action for
  * the caller and the step to run after it.
  */
-#ifndef TOOLS_LOCKCTL_MOVER_INTERNAL_H
-#define TOOLS_LOCKCTL_MOVER_INTERNAL_H
+#ifndef LOCKD_MOVER_INTERNAL_H
+#define LOCKD_MOVER_INTERNAL_H
 
-#include "tools/lockctl/mover/mover.h"
+#include "lockd/mover/mover.h"
 
 enum {
     /* The most cells that the mover can track at once: those that the operator named, those of the

@@ -8,7 +8,7 @@
  * cell is unavailable is left as it is, unless one cell can end it alone.  Each cell is visited
  * only once per pass, so another mover that keeps starting migrations can't hold this one up.
  */
-#include "tools/lockctl/mover/internal.h"
+#include "lockd/mover/internal.h"
 
 static void next_outgoing(struct mover *m);
 static void next_incoming(struct mover *m);

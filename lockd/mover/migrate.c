@@ -9,7 +9,7 @@
  * second mover (another `lockctl group`) may advance or cancel the same migration concurrently.  So
  * each step looks at the state in the cell's report, not only at the verdict on its own order.
  */
-#include "tools/lockctl/mover/internal.h"
+#include "lockd/mover/internal.h"
 
 static void read_next(struct mover *m);
 

@@ -4,7 +4,7 @@
  * migrates directories.  It calls the mover's step functions, resends unanswered requests
  * ("orders"), backs off after conflicts, and queues progress messages ("notes").
  */
-#include "tools/lockctl/mover/internal.h"
+#include "lockd/mover/internal.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -9,7 +9,7 @@
  * pass ("turn") refills the window, and migrates the directories whose holders are ready.  A
  * directory that must wait keeps its slot in the window without delaying the others.
  */
-#include "tools/lockctl/mover/internal.h"
+#include "lockd/mover/internal.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
