@@ -3,9 +3,10 @@
  * group.h -- what the daemon's core does as a member of a group, a set of cells that shard one
  * namespace.
  *
- *     group.c          recognises the group's names; adds routing directions to replies
- *     group_orders.c   handles "orders", the requests of the "mover" (the program that changes
- *                      the shard map and migrates directories), and their timeouts
+ *     group.c            recognises the group's names; adds routing directions to replies
+ *     group_orders.c     handles "orders", the requests of the "mover" (the program that changes
+ *                        the shard map and migrates directories)
+ *     group_timeouts.c   cancels the migrations of a mover that has stopped
  *
  * The replicated state decides which cell serves a name; see lease/group/group.h.  Callers test
  * `s->in_group` first, so a cell outside any group pays only for that branch.
@@ -63,6 +64,9 @@ void group_destroy(struct service *s);
 /* Handles a client's request OP_GROUP_TAKE, OP_GROUP_ORDER or OP_GROUP_QUERY. */
 void orders_request(struct service *s, const struct service_request *request);
 
+/* Returns the step (the kind) of an encoded struct group_order, or 0 if it is malformed. */
+enum group_step order_step(struct bytes encoded);
+
 /* Returns true if executing `order` (an encoded struct group_order) makes the state grow, so that
  * it must be refused while disk space or memory is low. */
 bool order_grows(const struct service *s, struct bytes order);
@@ -76,11 +80,14 @@ void order_answer(struct service *s, const struct lease_result *result,
                   struct service_reply *reply);
 void query_answer(struct service *s, struct bytes query, struct service_reply *reply);
 
+/* --------------------------------------------------------- group_timeouts.c */
+
 /* These maintain the timeouts after which the master cancels an abandoned migration.  Call
- * orders_begin() when this replica starts to serve as master, and orders_applied() after each
- * command. */
+ * orders_begin() when this replica starts to serve as master, orders_applied() after each command,
+ * and orders_queried() after each query. */
 void orders_begin(struct service *s);
 void orders_applied(struct service *s, const struct lease_command *command);
+void orders_queried(struct service *s, enum group_step step);
 
 /* Returns the time at which the master must next cancel a migration that has stalled, or that was
  * announced but never started.  Returns UINT64_MAX if there is no such migration. */

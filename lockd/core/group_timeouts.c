@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * group_timeouts.c -- cancels the uncommitted migrations of a mover that has stopped.
+ *
+ * The mover may die at any time.  So after a timeout the master itself resumes the writes that a
+ * migration has paused (it "thaws" the "frozen" directory), and withdraws the announcements of
+ * planned migrations.  Both actions are safe at any time, so neither depends on an accurate clock.
+ */
+#include "lockd/core/group.h"
+
+#include "lockd/core/cache/caches.h"
+
+#include "paxos/base/pure.h"
+
+enum {
+    /* If a newly elected master finds writes paused for a migration, it resumes them after at most
+     * this long, because the writers have already had to wait for the election. */
+    INHERITED_FREEZE_MS = 200,
+};
+
+/* The master's timeouts for migrations.  They are reset whenever this replica becomes master. */
+struct orders {
+    /* The number of the migration that has paused ("frozen") writes to its directory; 0 if none
+     * has. */
+    uint64_t frozen;
+    /* When to cancel the migration whose number is in `frozen`.  UINT64_MAX if there is no such
+     * migration, or if its cancellation has already been proposed. */
+    uint64_t thaw_at_ms;
+    /* When to withdraw the migration announcements; UINT64_MAX if there are none. */
+    uint64_t withdraw_at_ms;
+    /* The cell's count of migrations and map changes, as of the previous LEASE_CMD_GROUP.  If a
+     * GROUP_TAKE command raises the count, a directory has arrived, and caches_names_arrived() must
+     * be called. */
+    uint64_t relocations;
+    uint8_t due[GROUP_MESSAGE_MAX - GROUP_PIECE_MAX];
+};
+
+static void postpone_withdrawal(struct service *s)
+{
+    s->orders->withdraw_at_ms =
+        lease_group_pending(s->state).announced ? s->now_ms + GROUP_ANNOUNCE_MS : UINT64_MAX;
+}
+
+static void update_thaw_timeout(struct service *s, uint32_t freeze_ms_max)
+{
+    struct orders *o = s->orders;
+    const struct lease_group_pending pending = lease_group_pending(s->state);
+    if (pending.frozen == o->frozen) {
+        return;
+    }
+    const uint32_t freeze_ms =
+        pending.freeze_ms < freeze_ms_max ? pending.freeze_ms : freeze_ms_max;
+    o->frozen = pending.frozen;
+    o->thaw_at_ms = pending.frozen == 0 ? UINT64_MAX : s->now_ms + freeze_ms;
+}
+
+void orders_begin(struct service *s)
+{
+    *s->orders = (struct orders){.thaw_at_ms = UINT64_MAX, .withdraw_at_ms = UINT64_MAX};
+    if (s->in_group) {
+        s->orders->relocations = lease_group_migrations(s->state).count;
+        update_thaw_timeout(s, INHERITED_FREEZE_MS);
+        postpone_withdrawal(s);
+    }
+}
+
+void orders_applied(struct service *s, const struct lease_command *command)
+{
+    /* Writes to a directory are paused while it migrates, and a timeout limits that pause.  Update
+     * the timeout after every command, because any command that does change the directory cancels
+     * the migration. */
+    update_thaw_timeout(s, GROUP_FREEZE_MS_MAX);
+    if (command->type != LEASE_CMD_GROUP) {
+        return;
+    }
+    const enum group_step step = order_step(command->order);
+    /* The master cancels migrations that are announced but not yet started if `lockctl group` sends
+     * no command for a while.  So each command restarts that timeout.  GROUP_TAKE is the exception,
+     * because any client may send it. */
+    if (step != GROUP_TAKE) {
+        postpone_withdrawal(s);
+    }
+    const uint64_t relocations = lease_group_migrations(s->state).count;
+    if (step == GROUP_OPEN || (step == GROUP_TAKE && relocations != s->orders->relocations)) {
+        caches_names_arrived(s);
+    }
+    s->orders->relocations = relocations;
+}
+
+void orders_queried(struct service *s, enum group_step step)
+{
+    /* The master cancels an announced migration if `lockctl group` stops working on it.  These two
+     * queries prove that it is still working, so they restart that timeout.  Other queries may come
+     * from mere monitoring. */
+    if (s->in_group && (step == GROUP_PROBE || step == GROUP_READ)) {
+        postpone_withdrawal(s);
+    }
+}
+
+uint64_t orders_wake_ms(const struct service *s)
+{
+    const struct orders *o = s->orders;
+    return o->thaw_at_ms < o->withdraw_at_ms ? o->thaw_at_ms : o->withdraw_at_ms;
+}
+
+bool orders_due(struct service *s, struct lease_command *ret_command)
+{
+    struct orders *o = s->orders;
+    struct group_order order = {.cell = s->cell_id};
+    if (s->now_ms >= o->thaw_at_ms) {
+        order.step = GROUP_THAW;
+        order.migration = o->frozen;
+        o->thaw_at_ms = UINT64_MAX;
+    } else if (s->now_ms >= o->withdraw_at_ms) {
+        order.step = GROUP_WITHDRAW;
+        o->withdraw_at_ms = UINT64_MAX;
+    } else {
+        return false;
+    }
+    struct writer w = writer_over(o->due, sizeof o->due);
+    group_order_encode(&order, &w);
+    assert(!w.failed);
+    *ret_command = (struct lease_command){
+        .type = LEASE_CMD_GROUP,
+        .order = bytes_of(w.data, w.size),
+        .if_generation = LEASE_ANY,
+        .if_instance = LEASE_ANY,
+        .group.cell = s->cell_id,
+    };
+    return true;
+}
+
+/* ------------------------------------------------- creation and destruction */
+
+void orders_init(struct service *s)
+{
+    s->orders = module_new(s, sizeof *s->orders);
+    orders_begin(s);
+}
+
+void orders_free(struct service *s)
+{
+    module_free(s, s->orders, sizeof *s->orders);
+}
