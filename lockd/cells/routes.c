@@ -209,6 +209,16 @@ const char *routes_warning(const struct routes *all, uint32_t at)
     return NULL;
 }
 
+bool routes_link(const struct routes *all, uint32_t at, struct route_link *ret_link)
+{
+    if (all == NULL || at >= all->count) {
+        return false;
+    }
+    const struct target *t = &all->targets[at];
+    *ret_link = (struct route_link){t->name, route_state(t->route), route_why(t->route)};
+    return true;
+}
+
 const char *routes_heard(struct routes *all, uint64_t cell)
 {
     const uint32_t i = all == NULL ? 0 : index_of(all, cell);

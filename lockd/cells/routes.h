@@ -60,6 +60,16 @@ void routes_flush(struct routes *all);
  * failing cells, counted from 0.  Returns NULL if there are no more.  `all` may be NULL. */
 const char *routes_warning(const struct routes *all, uint32_t at);
 
+struct route_link {
+    const char *cell; /* The other cell's name. */
+    enum route_state state;
+    const char *why; /* Unless the state is ROUTE_WORKS: the cause, and what to do about it. */
+};
+
+/* Describes route number `at`, counted from 0.  Returns false if there are no more.  The strings
+ * are valid until the event loop continues.  `all` may be NULL. */
+bool routes_link(const struct routes *all, uint32_t at, struct route_link *ret_link);
+
 /* Call for each message that arrives from another cell.  If this replica can't send its answer to
  * that cell, for example because TLS fails or access is denied (ROUTE_LOCKED_OUT), returns the
  * reason as text.  Otherwise returns NULL. `all` may be NULL. */

@@ -152,6 +152,11 @@ void loop_read_maps(struct loop *l, uint32_t round)
     routes_flush(l->map_routes);
 }
 
+bool loop_group_link(const struct loop *l, uint32_t at, struct route_link *ret_link)
+{
+    return routes_link(l->map_routes, at, ret_link);
+}
+
 /* ----------------------------------------------------------------- receiving */
 
 /* If the client is a replica that has authenticated with its certificate, returns the replica name

@@ -203,6 +203,9 @@ void loop_send_relays(struct loop *l, const struct service_output *out);
 /* Starts the reads that `map_round` of struct service_output asks for. */
 void loop_read_maps(struct loop *l, uint32_t round);
 
+/* Describes this master's link number `at` to another cell of its group; see routes_link(). */
+bool loop_group_link(const struct loop *l, uint32_t at, struct route_link *ret_link);
+
 /* Takes and answers a group.relay.  The limits of principals don't apply. */
 void loop_take_relay(struct loop *l, uint64_t now_ms, uint64_t client, uint64_t tag,
                      const struct wire_request *request);
