@@ -35,7 +35,7 @@ enum {
 /* The kinds of orders (requests from `lockctl group` to a cell).  Names in backquotes are members
  * of struct group_order. */
 enum group_step {
-    /* The first five are queries: linearizable reads, which change nothing. */
+    /* The first five are queries: linearizable reads, which don't change the replicated state. */
 
     /* Returns only the cell's state (struct group_report), including a hash of its ACLs. */
     GROUP_LOOK = 1,
@@ -94,7 +94,17 @@ enum group_step {
     /* Only a cell's own master issues this order, from PAXOS_LEVEL_EPHEMERAL on.  It has read a
      * newer map without this cell from another cell, so the cell stops serving for good. */
     GROUP_GIVE_UP,
-    GROUP_STEP_LAST = GROUP_GIVE_UP,
+
+    /* Builds before PAXOS_LEVEL_ACL_COPIES refuse the remaining steps. */
+
+    /* A query that returns one page of the cell's ACLs: acl/, and the root directory's lists. */
+    GROUP_READ_ACLS,
+    /* Makes the cell's ACLs equal to a page that GROUP_READ_ACLS has returned in the root cell. */
+    GROUP_COPY_ACLS,
+    /* A query after which the master starts no cross-cell transaction, migration or map change for
+     * a while, so that a backup can cut all cells between them. */
+    GROUP_HOLD,
+    GROUP_STEP_LAST = GROUP_HOLD,
 };
 
 /* Bits that select a cell's outgoing migration, its incoming one, or both.  If the other cell of a
@@ -167,6 +177,8 @@ struct group_order {
         struct {
             /* The master cancels the migration after this long; 0 selects the default. */
             uint64_t duration_ms;
+            /* The directory may exceed the usual limits.  Needs PAXOS_LEVEL_ACL_COPIES. */
+            bool large;
         } freeze;
         struct {
             uint64_t epoch; /* The epoch of the source's map; the destination's must be equal. */
@@ -183,6 +195,15 @@ struct group_order {
         struct {
             struct bytes map; /* The text of the other cell's map. */
         } give_up;
+        struct {
+            /* GROUP_COPY_ACLS: the version that the receiving cell's ACLs must still have. */
+            uint64_t version;
+            /* GROUP_READ_ACLS: where the page begins.  GROUP_COPY_ACLS: the page. */
+            struct bytes data;
+        } acls;
+        struct {
+            uint64_t duration_ms; /* How long the hold lasts from now; 0 ends it. */
+        } hold;
     };
 };
 
@@ -290,7 +311,7 @@ struct group_report {
 
 static inline bool group_is_query(enum group_step step)
 {
-    return step <= GROUP_READ;
+    return step <= GROUP_READ || step == GROUP_READ_ACLS || step == GROUP_HOLD;
 }
 
 static inline const char *group_step_text(enum group_step step)
@@ -298,7 +319,8 @@ static inline const char *group_step_text(enum group_step step)
     static const char *const texts[GROUP_STEP_LAST + 1] = {
         "",       "look", "maps",     "names",    "probe",  "read",   "seal",
         "assign", "open", "announce", "withdraw", "freeze", "expect", "piece",
-        "full",   "give", "take",     "ack",      "thaw",   "drop", "give-up"};
+        "full",   "give", "take",     "ack",      "thaw",   "drop",   "give-up",
+        "read-acls", "copy-acls", "hold"};
     return texts[step];
 }
 
@@ -356,8 +378,9 @@ static inline struct group_raw_order group_order_to_raw(const struct group_order
         raw.number = o->open.seal;
         raw.amount = o->open.revision_floor;
         raw.flags = o->open.adopt;
-    } else if (o->step == GROUP_FREEZE) {
+    } else if (o->step == GROUP_FREEZE || o->step == GROUP_PROBE) {
         raw.amount = o->freeze.duration_ms;
+        raw.flags = o->freeze.large;
     } else if (o->step == GROUP_EXPECT) {
         raw.amount = o->expect.epoch;
     } else if (o->step == GROUP_PIECE) {
@@ -367,6 +390,11 @@ static inline struct group_raw_order group_order_to_raw(const struct group_order
         raw.amount = o->drop.even_if_full;
     } else if (o->step == GROUP_GIVE_UP) {
         raw.data = o->give_up.map;
+    } else if (o->step == GROUP_READ_ACLS || o->step == GROUP_COPY_ACLS) {
+        raw.amount = o->acls.version;
+        raw.data = o->acls.data;
+    } else if (o->step == GROUP_HOLD) {
+        raw.amount = o->hold.duration_ms;
     }
     return raw;
 }
@@ -401,8 +429,9 @@ static inline struct group_order group_order_from_raw(const struct group_raw_ord
         o.open.seal = raw->number;
         o.open.revision_floor = raw->amount;
         o.open.adopt = raw->flags;
-    } else if (o.step == GROUP_FREEZE) {
+    } else if (o.step == GROUP_FREEZE || o.step == GROUP_PROBE) {
         o.freeze.duration_ms = raw->amount;
+        o.freeze.large = raw->flags == 1;
     } else if (o.step == GROUP_EXPECT) {
         o.expect.epoch = raw->amount;
     } else if (o.step == GROUP_PIECE) {
@@ -412,6 +441,11 @@ static inline struct group_order group_order_from_raw(const struct group_raw_ord
         o.drop.even_if_full = raw->amount != 0;
     } else if (o.step == GROUP_GIVE_UP) {
         o.give_up.map = raw->data;
+    } else if (o.step == GROUP_READ_ACLS || o.step == GROUP_COPY_ACLS) {
+        o.acls.version = raw->amount;
+        o.acls.data = raw->data;
+    } else if (o.step == GROUP_HOLD) {
+        o.hold.duration_ms = raw->amount;
     }
     return o;
 }

@@ -32,7 +32,7 @@ static enum group_verdict execute(struct lease_state *l, const struct lease_at *
                                   const struct lease_command *c)
 {
     struct group_order order;
-    if (!group_order_decode(c->order, &order) || group_is_query(order.step)) {
+    if (!group_order_decode(c->order, &order) || steps[order.step].execute == NULL) {
         return GROUP_MALFORMED;
     }
     /* Refuse an order that is addressed to a different cell; `c->group.cell` is this cell's id.  A
