@@ -33,6 +33,7 @@
  *     MAY_SEAL, assign, open, back_up   check_seal(), order_assign(), order_open();
  *                                       group_restored()
  *     GIVEN_UP_BY                       lease_group_is_given_up_by()
+ *     IS_LEFT_BEHIND, leave             leaving_order()
  *     send_order, read_names, settle    mover_change(), on_copies(), mover_settle()
  *
  * The variant `leaver_opens_first` shows why OPEN goes to a remaining member before a leaving one.
@@ -83,6 +84,7 @@
 #define restored_copy_wins 24
 #define leaver_opens_first 25
 #define leaver_is_given_up 26
+#define leaves_by_next_map 27
 #include "common.h"
 
 /* The id of cell c is c, and c + 3 after its restore. */
@@ -512,6 +514,24 @@ inline send_order()
     fi
 }
 
+/* A mover has died before the OPEN of a cell that map `k` omits.  That cell's master reads the map
+ * in another cell, and ends the change in its own. */
+#define IS_LEFT_BEHIND(c, k)                                                                   \
+    (cell[c].sealed && (cell[c].standing == ALONE || cell[c].standing == MEMBER) &&            \
+     !cell[c].has && cell[c].outgoing == 0 && cell[c].incoming == 0 &&                         \
+     (change[k].opened || IS(leaves_by_next_map) && cell[c].seal == k) &&                      \
+     change[k].epoch >= change[cell[c].seal].epoch && !IN(cell[c].id, change[k].ids))
+inline leave(at, by)
+{
+    cell[at].seal = by;
+    cell[at].map = by;
+    cell[at].sealed = 0;
+    cell[at].assigned = 0;
+    cell[at].mark = NOBODY;
+    cell[at].standing = (cell[at].standing == MEMBER -> FORMER : ALONE);
+    change[by].opened = change[by].opened || cell[at].standing == FORMER
+}
+
 /* ----------------------------------------------------------------- failures */
 
 inline copy(to, from)
@@ -736,6 +756,9 @@ end:
            }
        }
     :: d_step { changes >= me && change[me].step != DONE -> k = me; send_order() }
+    :: d_step { IS_LEFT_BEHIND(0, me) -> leave(0, me) }
+    :: d_step { IS_LEFT_BEHIND(1, me) -> leave(1, me) }
+    :: d_step { IS_LEFT_BEHIND(2, me) -> leave(2, me) }
     od
 }
 #endif
