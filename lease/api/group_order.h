@@ -140,7 +140,8 @@ struct group_order {
         } read;
         struct {
             struct bytes map; /* The text of the next map. */
-            uint64_t nonce;   /* A random number, by which the cell recognises a resent order. */
+            /* A random number, by which the cell recognises a resent order; see group_nonce(). */
+            uint64_t nonce;
             /* The epoch of the newest map that the sender has seen in force in any cell. */
             uint64_t known_epoch;
             /* The id of a permanently failed cell, or 0.  Cross-cell transactions that it
@@ -312,6 +313,19 @@ struct group_report {
 static inline bool group_is_query(enum group_step step)
 {
     return step <= GROUP_READ || step == GROUP_READ_ACLS || step == GROUP_HOLD;
+}
+
+/* Makes the nonce of a GROUP_SEAL, which is never 0.  The cell stores the nonce, so its lowest bit
+ * can carry the operator's decision to a mover that finishes the change: if `gives_up` is true, all
+ * members that the next map omits are lost, and their leases have expired. */
+static inline uint64_t group_nonce(uint64_t random, bool gives_up)
+{
+    return (random | 3) - gives_up;
+}
+
+static inline bool group_nonce_gives_up(uint64_t nonce)
+{
+    return (nonce & 3) == 2;
 }
 
 static inline const char *group_step_text(enum group_step step)

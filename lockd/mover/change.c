@@ -259,6 +259,20 @@ static void on_copies(struct mover *m)
     assign_next(m);
 }
 
+/* Returns true if the new map omits members, and all of them are lost. */
+static bool gives_up(struct mover *m)
+{
+    bool omits = false;
+    for (uint32_t i = 0; i < m->in_force.map.cells_count; i++) {
+        const struct peer *peer = mover_peer(m, m->in_force.map.cells[i].id);
+        if (!stays(m, peer) && !peer->lost) {
+            return false;
+        }
+        omits = omits || peer->lost;
+    }
+    return omits;
+}
+
 static void seal_next(struct mover *m)
 {
     if (m->change.next == m->change.count) {
@@ -270,7 +284,7 @@ static void seal_next(struct mover *m)
         .step = GROUP_SEAL,
         .seal.map = bytes_of(m->change.target.text, m->change.target.size),
         .seal.known_epoch = m->in_force.map.epoch,
-        .seal.nonce = m->random | 1, /* The low bit keeps the nonce from being 0. */
+        .seal.nonce = group_nonce(m->random, gives_up(m)),
         .seal.orphans = orphans_of(m, peer),
         .seal.lost_cell = choose_lost_cell(m),
     };

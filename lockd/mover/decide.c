@@ -90,7 +90,7 @@ static void continue_after_change(struct mover *m)
         mover_end(m, MOVER_REFUSED, "%s", m->remembered.refusal);
         return;
     }
-    if (m->goal.kind == MOVER_CREATE) {
+    if (m->goal.kind == MOVER_CREATE || m->goal.kind == MOVER_FINISH) {
         mover_done(m);
         return;
     }
@@ -120,6 +120,8 @@ void mover_decide(struct mover *m)
             SHOWN(m->goal.entry));
     } else if (m->goal.kind == MOVER_SHOW) {
         show(m);
+    } else if (m->goal.kind == MOVER_FINISH && !mover_has_change_to_finish(m)) {
+        mover_done(m);
     } else if (!mover_make_target(m)) {
         return;
     } else if (!mover_target_in_force(m) || change_is_under_way(m)) {
@@ -133,7 +135,9 @@ void mover_handle_absent(struct mover *m, struct peer *peer)
 {
     const struct mover_cell *cell = &peer->cell;
     assert(cell->presence != MOVER_PRESENT && cell->presence != MOVER_UNASKED);
-    if (cell->presence == MOVER_SILENT) {
+    if (cell->presence == MOVER_SILENT && m->goal.kind == MOVER_FINISH) {
+        mover_end(m, MOVER_UNREACHABLE, "the cell %.*s doesn't answer", SHOWN(cell->name));
+    } else if (cell->presence == MOVER_SILENT) {
         mover_await(m, peer);
     } else if (cell->presence == MOVER_FOREIGN) {
         mover_end(m, MOVER_REFUSED, "the cell %.*s belongs to another group, or once did",
@@ -175,7 +179,10 @@ bool mover_align_acls(struct mover *m, const struct peer *peer)
     }
     m->remembered.copies = m->remembered.copied_to == peer->cell.id ? m->remembered.copies + 1 : 1;
     m->remembered.copied_to = peer->cell.id;
-    if (m->remembered.copies > ACL_COPIES_MAX) {
+    if (m->goal.kind == MOVER_FINISH) {
+        mover_end(m, MOVER_REFUSED, "the ACLs of %.*s differ from those of %.*s",
+                  SHOWN(peer->cell.name), SHOWN(source->cell.name));
+    } else if (m->remembered.copies > ACL_COPIES_MAX) {
         mover_end(m, MOVER_REFUSED,
                   "the ACLs of %.*s still differ from those of %.*s after they were copied; "
                   "repeat the command while no client is changing them",

@@ -11,6 +11,7 @@
  *     decide.c       compares the group with the goal (target.c), and chooses between
  *       change.c       a map change, after the checks in prepare.c, and
  *       window.c       a batch of migrations, each done by migrate.c
+ *     finish.c       the rules of the goal MOVER_FINISH
  *
  * The code is in continuation-passing style.  Each "step" function ends either by calling the next
  * step, or with exactly one call, such as mover_send() or mover_retry(), that sets an action for
@@ -326,6 +327,17 @@ void copy_list_sort(struct copy_list *list);
 bool copy_list_has(const struct copy_list *list, struct bytes name);
 void copy_list_clear(struct copy_list *list);
 
+/* ---------------------------------------------------------------- finish.c */
+
+/* Returns true if the newest map still lists the cell whose master runs this mover. */
+bool mover_may_finish(const struct mover *m);
+
+/* Returns true if the goal MOVER_FINISH calls for a map change now. */
+bool mover_has_change_to_finish(const struct mover *m);
+
+/* Turns `map`, a copy of the newest map, into the target of MOVER_FINISH. */
+void mover_apply_finish(struct mover *m, struct group_map *map);
+
 /* ---------------------------------------------------------- the other files */
 
 /* The mover's first step: validates `m->goal`, and starts reading the cells' state. */
@@ -339,6 +351,10 @@ void mover_decide(struct mover *m);
  * caller must then return at once. */
 bool mover_make_target(struct mover *m);
 bool mover_target_in_force(const struct mover *m);
+
+/* Removes the cell from the map.  If that leaves only cells of weight 0, gives the first one weight
+ * 1, so that the map stays valid. */
+void map_drop_cell(struct group_map *map, const struct group_cell *cell);
 
 /* Returns true if the cell is joining the group from outside.  Any top-level names in such a cell
  * don't belong to the group yet. */

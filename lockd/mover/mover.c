@@ -144,6 +144,8 @@ static void handle_no_answer(struct mover *m)
         } else {
             mover_wait(m, (uint64_t)REPEAT_MS << (doublings - 1), send_again);
         }
+    } else if (m->goal.kind == MOVER_FINISH) {
+        mover_end(m, MOVER_UNREACHABLE, "the cell %.*s doesn't answer", SHOWN(cell->name));
     } else if (cell->name.size == 0) {
         mover_end(m, MOVER_UNREACHABLE, "no master answers at %.*s", SHOWN(cell->endpoints));
     } else {
@@ -221,16 +223,17 @@ void mover_retry(struct mover *m, const char *format, ...)
     if (m->blocked_ms == 0) {
         m->blocked_ms = m->now_ms;
     }
-    if (m->now_ms - m->blocked_ms >= m->goal.timeout_ms) {
+    const bool yields = m->goal.kind == MOVER_FINISH;
+    if (yields || m->now_ms - m->blocked_ms >= m->goal.timeout_ms) {
         char reason[MOVER_TEXT_MAX];
         va_list arguments;
         va_start(arguments, format);
         vsnprintf(reason, sizeof reason, format, arguments);
         va_end(arguments);
-        mover_end(m, MOVER_CONTENDED,
-                  "%s; if another 'lockctl group' is running, wait for it to finish, then repeat "
-                  "the command",
-                  reason);
+        mover_end(m, MOVER_CONTENDED, "%s%s", reason,
+                  yields ? ""
+                         : "; if another 'lockctl group' is running, wait for it to finish, then "
+                           "repeat the command");
         return;
     }
     const unsigned doublings =

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * mover.h -- the mover: the state machine behind `lockctl group`, which changes the shard map of a
- * group of cells and migrates directories between them.  It does so by sending requests, called
- * "orders", to the cells, each of which answers with a report of its state.
+ * mover.h -- the mover: the state machine that changes the shard map of a group of cells and
+ * migrates directories between them.  It does so by sending requests, called "orders", to the
+ * cells, each of which answers with a report of its state.  It runs in `lockctl group`, and in
+ * masters that finish the work of a mover that has stopped (lockd/steward/).
  *
  * The mover does no I/O, and keeps no persistent state: it derives the next step from the cells'
  * reports.  So it may be destroyed at any point, a new mover with the same goal finishes the work,
@@ -30,6 +31,13 @@ enum {
     MOVER_LOST_MS = 60000,
 };
 
+/* Returns a value for `revision_floor` of struct mover_goal.  A restored cell starts its revisions
+ * at the Unix time in seconds times 2^21, and no cell issues that many revisions a second. */
+static inline uint64_t mover_revision_floor(uint64_t wall_ms)
+{
+    return (wall_ms / 1000 + 1) << 21;
+}
+
 /* Expands a struct bytes to the two printf arguments that "%.*s" takes. */
 #define SHOWN(bytes) (int)(bytes).size, (bytes).size == 0 ? "" : (const char *)(bytes).data
 
@@ -53,6 +61,10 @@ enum mover_goal_kind {
     MOVER_UNPIN, /* Unpin the top-level `name`, and migrate it to the cell that it hashes to. */
     MOVER_MOVE,  /* Migrate the top-level `name` to `cell` without changing the map. */
     MOVER_REBALANCE, /* Migrate every top-level name to the cell given by the map. */
+    /* For the master of the cell `id`: complete committed migrations and the abandoned map change
+     * `finish.change`, and publish the cell's `endpoints` unless they are empty.  This goal starts
+     * no migration, and ends at the first obstacle instead of competing with other movers. */
+    MOVER_FINISH,
 };
 
 /* The task of a mover.  The byte strings and arrays must stay valid until mover_destroy().  A
@@ -94,6 +106,15 @@ struct mover_goal {
     uint64_t revision_floor;
     /* How long to wait for a lost cell's leases to expire.  Default: MOVER_LOST_MS. */
     uint32_t lost_ms;
+
+    struct {
+        /* The epoch of the abandoned change's map; 0 if there is none.  Later changes may have a
+         * living mover, and are left alone. */
+        uint64_t change;
+        /* The members that this change's map omits are lost; see group_nonce_gives_up(). */
+        bool gives_up;
+        uint64_t epoch; /* The epoch of the map whose endpoints are outdated. */
+    } finish;
 
     uint32_t freeze_ms; /* The longest that a migration may pause the writes to its directory. */
     /* How long to wait for a directory's lock holders to open sessions at the destination cell. */

@@ -88,7 +88,7 @@ static bool wait_for_closed_locks(struct mover *m)
         const bool first = m->remembered.closed_ms == 0;
         m->remembered.closed_ms = first ? m->now_ms : m->remembered.closed_ms;
         const uint64_t waited_ms = m->now_ms - m->remembered.closed_ms;
-        if (waited_ms >= CLOSED_MS_MAX) {
+        if (waited_ms >= CLOSED_MS_MAX || m->goal.kind == MOVER_FINISH) {
             mover_end(m, MOVER_REFUSED,
                       "the locks of %.*s are still closed; see 'lockctl status' for that cell",
                       SHOWN(cell->name));
@@ -133,6 +133,10 @@ static bool wait_for_lost_leases(struct mover *m)
         lost = lost || (peer->is_successor && peer->cell.report.membership == GROUP_ALONE);
     }
     if (!lost || m->remembered.leases_end_ms != 0) {
+        return false;
+    }
+    if (m->goal.kind == MOVER_FINISH) {
+        m->remembered.leases_end_ms = m->now_ms; /* The mover that began the change has waited. */
         return false;
     }
     m->remembered.leases_end_ms = m->now_ms + m->goal.lost_ms;

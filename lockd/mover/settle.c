@@ -7,6 +7,9 @@
  * alive, it finds its migration cancelled or completed, which is harmless.  A migration whose other
  * cell is unavailable is left as it is, unless one cell can end it alone.  Each cell is visited
  * only once per pass, so another mover that keeps starting migrations can't hold this one up.
+ *
+ * MOVER_FINISH cancels nothing at a source, because each source's own timeouts can tell whether the
+ * mover is alive.
  */
 #include "lockd/mover/internal.h"
 
@@ -16,6 +19,10 @@ static void next_announcer(struct mover *m);
 
 void mover_settle(struct mover *m)
 {
+    if (m->goal.kind == MOVER_FINISH && !mover_may_finish(m)) {
+        mover_end(m, MOVER_REFUSED, "the newest map doesn't list this cell");
+        return;
+    }
     m->settle.next = 0;
     next_outgoing(m);
 }
@@ -64,7 +71,7 @@ static void finish_if_handed_over(struct mover *m)
 static void next_outgoing(struct mover *m)
 {
     for (const struct group_report *report; (report = next_report(m)) != NULL;) {
-        if (report->outgoing.phase == GROUP_PENDING) {
+        if (report->outgoing.phase == GROUP_PENDING && m->goal.kind != MOVER_FINISH) {
             const struct group_order thaw = {.step = GROUP_THAW,
                                              .migration = report->outgoing.number};
             mover_send(m, m->settle.peer, thaw, finish_if_handed_over);
@@ -127,7 +134,7 @@ static void next_incoming(struct mover *m)
 static void next_announcer(struct mover *m)
 {
     for (const struct group_report *report; (report = next_report(m)) != NULL;) {
-        if (report->announced_count > 0) {
+        if (report->announced_count > 0 && m->goal.kind != MOVER_FINISH) {
             mover_send(m, m->settle.peer, (struct group_order){.step = GROUP_WITHDRAW},
                        next_announcer);
             return;

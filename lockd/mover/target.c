@@ -52,9 +52,7 @@ static bool has_weight(const struct group_map *map)
     return false;
 }
 
-/* Removes the cell from the map.  If that leaves only cells of weight 0, gives the first one weight
- * 1, so that the map stays valid. */
-static void drop_cell(struct group_map *map, const struct group_cell *cell)
+void map_drop_cell(struct group_map *map, const struct group_cell *cell)
 {
     remove_cell(map, cell);
     if (map->cells_count > 0 && !has_weight(map)) {
@@ -210,7 +208,7 @@ static bool declare_lost(struct mover *m, struct group_map *map, struct bytes na
     }
     const struct group_cell *cell = group_cell_by_name(map, name);
     if (cell != NULL) {
-        drop_cell(map, cell);
+        map_drop_cell(map, cell);
     }
     return true;
 }
@@ -251,7 +249,7 @@ static bool apply_remove(struct mover *m, struct group_map *map)
     const struct peer *peer = mover_peer(m, cell->id);
     const bool present = peer->cell.presence == MOVER_PRESENT;
     if (present && mover_is_joining(peer)) {
-        drop_cell(map, cell);
+        map_drop_cell(map, cell);
     } else if (present && cell->weight == 0 && !has_pin(map, cell) &&
                peer->cell.report.names_count == 0 && !is_kept(m, cell->id)) {
         remove_cell(map, cell);
@@ -296,6 +294,9 @@ static bool apply_goal(struct mover *m, struct group_map *map)
     }
     if (kind == MOVER_CREATE) {
         return apply_create(m, map);
+    }
+    if (kind == MOVER_FINISH) {
+        mover_apply_finish(m, map);
     }
     return kind == MOVER_ADD ? apply_add(m, map) : kind != MOVER_PIN || apply_pin(m, map);
 }
@@ -460,7 +461,7 @@ bool mover_make_target(struct mover *m)
     }
     const struct group_cell *abandoned = group_cell_by_id(map, m->remembered.abandoned);
     if (abandoned != NULL && group_cell_by_id(&m->in_force.map, abandoned->id) == NULL) {
-        drop_cell(map, abandoned);
+        map_drop_cell(map, abandoned);
     }
     if (!keep_or_lose_members(m, map) || !check_survivor(m, map)) {
         return false;

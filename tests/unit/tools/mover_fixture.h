@@ -11,9 +11,9 @@
 #include <stdio.h>
 
 #include "lease/group/group.h"
+#include "lockd/mover/mover.h"
 #include "paxos/base/rng.h"
 #include "tests/unit/lease/reload.h"
-#include "lockd/mover/mover.h"
 
 enum { A, B, C, D, CELLS };
 enum { NAME_SIZE = 16, NOTES_SIZE = 4096, WATCHED_MAX = 16, ACTIONS_MAX = 2000000 };

@@ -12,11 +12,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* A cell restored from a backup starts its revisions at the Unix time in seconds, shifted left by
- * this many bits.  No cell issues 2^21 revisions a second, so the result exceeds all earlier
- * revisions. */
-enum { REVISION_BITS = 21 };
-
 struct group_command {
     const struct lockctl *ctl;
     bool removes_pin;
@@ -363,7 +358,7 @@ static enum exit_code run(struct group_command *c, const struct group_verb *verb
     c->goal.lost_cells = c->lost_cells;
     c->goal.restored_cells = c->restored_cells;
     c->goal.timeout_ms = (uint32_t)c->ctl->timeout_ms;
-    c->goal.revision_floor = (clock_us(CLOCK_REALTIME) / 1000000 + 1) << REVISION_BITS;
+    c->goal.revision_floor = mover_revision_floor(clock_us(CLOCK_REALTIME) / 1000);
     const enum exit_code code = verb->run(c);
     remotes_end(&c->all);
     return code;
