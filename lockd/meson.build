@@ -24,8 +24,13 @@ service_lib = static_library('service', service_sources,
 mover_lib = static_library('mover',
   'mover/change.c', 'mover/decide.c', 'mover/goal.c', 'mover/migrate.c', 'mover/mover.c',
   'mover/names.c', 'mover/prepare.c', 'mover/settle.c', 'mover/survey.c', 'mover/target.c',
-  'mover/window.c',
+  'mover/finish.c', 'mover/window.c',
   include_directories: root)
+
+# A master's routine work for its group.  It is pure too.
+steward_lib = static_library('steward',
+  'steward/endpoints.c', 'steward/finish.c', 'steward/stalls.c', 'steward/steward.c',
+  include_directories: root, link_with: [mover_lib, service_lib])
 
 # What is on disk, and the thread that writes it.
 store_sources = files(
@@ -64,7 +69,7 @@ shell_lib = static_library('shell',
   'http/host.c', 'http/server.c',
   'loop/cells.c', 'loop/http.c', 'loop/identity.c', 'loop/limits.c', 'loop/log.c', 'loop/loop.c',
   'loop/memory.c', 'loop/notify.c', 'loop/output.c', 'loop/page.c', 'loop/poll.c', 'loop/report.c',
-  'loop/forward.c', 'loop/tls.c',
+  'loop/forward.c', 'loop/steward.c', 'loop/tls.c',
   'metrics/meter.c', 'metrics/metrics.c', 'metrics/text.c',
   'os/certificates.c', 'os/channel.c', 'os/clock.c', 'os/handshake_thread.c', 'os/headroom.c',
   'os/large_pages.c', 'os/last_backup.c', 'os/listener.c', 'os/memory.c', 'os/notify.c',
@@ -74,6 +79,6 @@ shell_lib = static_library('shell',
   uring.found() ? 'os/uring.c' : 'os/uring_none.c',
   include_directories: root, dependencies: [argp, ev, jansson, microhttpd, threads, uring],
   link_with: [page_lib, service_lib, store_lib, lease_lib, paxos_lib, wire_lib, clock_lib,
-              resolve_lib, tls_lib, client_driver_lib, client_engine_lib])
+              resolve_lib, steward_lib, tls_lib, client_driver_lib, client_engine_lib])
 lockd_exe = executable('lockd', 'main.c', include_directories: root, link_with: shell_lib,
   install: true)

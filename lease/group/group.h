@@ -36,6 +36,9 @@ bool lease_group_is_given_up(const struct lease_state *l);
  * has removed this member as lost.  GROUP_GIVE_UP with that map would then succeed. */
 bool lease_group_is_given_up_by(const struct lease_state *l, struct bytes map);
 
+/* Returns true if the cell is sealed for a map change that gives up all the members it omits. */
+bool lease_group_seal_gives_up(const struct lease_state *l);
+
 /* The reasons for which a request gets LEASE_PAUSED. */
 enum lease_pause {
     LEASE_PAUSE_NONE = 0,

@@ -49,6 +49,11 @@ bool group_is_leaving(const struct lease_state *l)
     return group_cell_by_id(&map, l->group->cell) == NULL;
 }
 
+bool lease_group_seal_gives_up(const struct lease_state *l)
+{
+    return l->group != NULL && l->group->seal != 0 && group_nonce_gives_up(l->group->nonce);
+}
+
 static bool is_of_other_group(const struct lease_state *l, const struct group_map *map)
 {
     const struct group *g = l->group;

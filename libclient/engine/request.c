@@ -150,7 +150,8 @@ static enum lockd_rc check_texts(const struct wire_request *r)
     if (!names_are_valid) {
         return LOCKD_E_BAD_NAME;
     }
-    const bool fits = content_fits(r->content.size) || r->method == OP_GROUP_RELAY;
+    const bool fits = content_fits(r->content.size) || r->method == OP_GROUP_RELAY ||
+                      r->method == OP_GROUP_ORDER;
     return fits ? LOCKD_OK : LOCKD_E_TOO_LARGE;
 }
 

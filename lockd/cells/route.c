@@ -93,11 +93,17 @@ static void close_client(struct route *r)
  * cross-cell transactions. */
 static bool take_receipt(struct route *r, uint64_t now_ms, const struct lockd_answer *answer)
 {
-    if (answer->rc == LOCKD_OK) {
+    /* An older build refuses the kinds of questions that it doesn't know, but answers others. */
+    if (answer->rc == LOCKD_OK || (answer->rc == LOCKD_E_INVALID && r->reader.answered != NULL)) {
         r->state = ROUTE_WORKS;
         r->failed = false;
     } else if (answer->rc == LOCKD_E_INVALID) {
         fail(r, now_ms, ROUTE_REFUSED, "%s", answer->detail);
+    } else if (answer->rc == LOCKD_E_DENIED && r->reader.answered != NULL) {
+        fail(r, now_ms, ROUTE_LOCKED_OUT,
+             "access is denied; upgrade that cell if it is older than 0.4.0, or see "
+             "\"other_cells\" in lockd.conf(5)");
+        return false;
     } else if (answer->rc == LOCKD_E_DENIED) {
         fail(r, now_ms, ROUTE_LOCKED_OUT,
              "access is denied, because %s; see \"other_cells\" in lockd.conf(5)", answer->detail);
@@ -114,17 +120,24 @@ static bool take_receipt(struct route *r, uint64_t now_ms, const struct lockd_an
     return true;
 }
 
+/* The tag of a call is the size of its message, or the tag of its question.  Only a few questions
+ * are ever pending, so their sizes don't count. */
+static size_t queued_size(const struct route *r, uintptr_t tag)
+{
+    return CALL_BYTES + (r->reader.answered == NULL ? tag : 0);
+}
+
 static void take_events(struct route *r, uint64_t now_ms)
 {
     bool admitted = true;
     for (struct engine_event event; admitted && engine_event(r->engine, &event);) {
-        /* The context of a call is the size of its message, or the round of its read. */
         const uintptr_t tag = (uintptr_t)event.context;
         const struct lockd_answer *answer = event.answer;
-        r->queued_bytes -= CALL_BYTES + (r->reader.map_read == NULL ? tag : 0);
+        r->queued_bytes -= queued_size(r, tag);
         admitted = take_receipt(r, now_ms, answer);
-        if (r->reader.map_read != NULL && answer->rc == LOCKD_OK) {
-            r->reader.map_read(r->reader.context, r->cell, (uint32_t)tag,
+        const bool refused = answer->rc == LOCKD_E_INVALID || !admitted;
+        if (r->reader.answered != NULL && (answer->rc == LOCKD_OK || refused)) {
+            r->reader.answered(r->reader.context, r->cell, (uint32_t)tag,
                                bytes_of(answer->content, answer->content_size));
         }
         lockd_answer_free(event.answer);
@@ -243,7 +256,7 @@ bool route_fits(const struct route *r, const struct group_cell *cell,
 static void call(struct route *r, uint64_t now_ms, const struct wire_request *request,
                  uintptr_t tag)
 {
-    const size_t bytes = CALL_BYTES + request->content.size;
+    const size_t bytes = queued_size(r, tag);
     if (r->engine == NULL && now_ms >= r->retry_ms) {
         open_client(r, now_ms);
     }
@@ -275,18 +288,21 @@ void route_send(struct route *r, uint64_t now_ms, struct bytes message)
     call(r, now_ms, &request, message.size);
 }
 
-void route_read_map(struct route *r, uint64_t now_ms, uint32_t round, uint32_t max_age_ms)
+void route_ask(struct route *r, uint64_t now_ms, const struct route_question *question)
 {
-    static const char name[] = "/ls/local/" GROUP_FILE;
-    const struct wire_request request = {
-        .method = OP_NODE_GET,
-        .name = {.data = name, .size = sizeof name - 1},
-        .level = WIRE_STALE,
-        .max_age_ms = max_age_ms,
-        .if_generation = WIRE_ANY,
-        .if_instance = WIRE_ANY,
-    };
-    call(r, now_ms, &request, round);
+    static const char map[] = "/ls/local/" GROUP_FILE;
+    struct wire_request request = {
+        .method = question->method, .if_generation = WIRE_ANY, .if_instance = WIRE_ANY};
+    if (question->method == OP_NODE_GET) {
+        request.name = (struct wire_text){.data = map, .size = sizeof map - 1};
+        request.level = WIRE_STALE;
+        request.max_age_ms = question->max_age_ms;
+    } else {
+        request.has_content = true;
+        request.content = (struct wire_text){.data = (const char *)question->order.data,
+                                             .size = question->order.size};
+    }
+    call(r, now_ms, &request, question->tag);
 }
 
 void route_flush(struct route *r, uint64_t now_ms)
@@ -296,8 +312,8 @@ void route_flush(struct route *r, uint64_t now_ms)
     }
     r->unflushed = false;
     driver_apply(&r->driver, r->engine);
-    /* The service can't take a map within its turn, so a reader leaves that to route_check(). */
-    if (r->reader.map_read == NULL) {
+    /* The service can't take an answer within its turn, so a reader leaves that to route_check(). */
+    if (r->reader.answered == NULL) {
         take_events(r, now_ms);
     }
 }
@@ -314,7 +330,7 @@ void route_heard(struct route *r)
 
 bool route_check(struct route *r, uint64_t now_ms)
 {
-    if (r->reader.map_read != NULL && r->engine != NULL) {
+    if (r->reader.answered != NULL && r->engine != NULL) {
         take_events(r, now_ms);
     }
     if (r->queued_bytes > 0 && now_ms - r->waits_since_ms >= ROUTE_SILENT_MS) {

@@ -7,7 +7,8 @@
  * messages in order, and repeats unanswered ones after a fail-over.  liblockd's driver provides the
  * sockets, TLS and name resolution.  The route adds a bound on the queue, and classifies failures.
  *
- * A route that has a `struct route_reader` carries no messages, but reads that cell's shard map.
+ * A route that has a `struct route_reader` carries no messages, but requests that have an answer:
+ * reads of that cell's shard map, and the orders of the steward (lockd/steward/).
  */
 #ifndef LOCKD_CELLS_ROUTE_H
 #define LOCKD_CELLS_ROUTE_H
@@ -15,6 +16,7 @@
 #include <ev.h>
 
 #include "lease/api/group_map.h"
+#include "lease/api/operation.h"
 #include "libclient/shared/tls/tls.h"
 
 enum {
@@ -55,9 +57,10 @@ enum route_state {
     ROUTE_LOCKED_OUT,
 };
 
-/* Receives the answers to route_read_map().  `map` is borrowed for the call. */
+/* Receives the answers to route_ask().  `content` is borrowed for the call, and is empty if the
+ * other cell has refused the request. */
 struct route_reader {
-    void (*map_read)(void *context, uint64_t cell, uint32_t round, struct bytes map);
+    void (*answered)(void *context, uint64_t cell, uint32_t tag, struct bytes content);
     void *context;
 };
 
@@ -76,9 +79,17 @@ bool route_fits(const struct route *r, const struct group_cell *cell,
 
 void route_send(struct route *r, uint64_t now_ms, struct bytes message);
 
-/* Reads the map at any replica whose state is at most `max_age_ms` old.  The answer comes from the
- * event loop with the same `round`, or not at all. */
-void route_read_map(struct route *r, uint64_t now_ms, uint32_t round, uint32_t max_age_ms);
+struct route_question {
+    uint32_t tag;
+    /* OP_GROUP_ORDER or OP_GROUP_QUERY with an encoded `order`, or OP_NODE_GET to read the map at
+     * any replica whose state is at most `max_age_ms` old. */
+    enum operation method;
+    struct bytes order;
+    uint32_t max_age_ms;
+};
+
+/* The answer comes from the event loop with the same tag, or not at all. */
+void route_ask(struct route *r, uint64_t now_ms, const struct route_question *question);
 
 void route_flush(struct route *r, uint64_t now_ms);
 

@@ -11,6 +11,8 @@
 
 #include <stdlib.h>
 
+enum { TARGETS_MAX = 2 * GROUP_CELLS_MAX }; /* The cells of the current and the next map. */
+
 struct target {
     uint64_t cell;
     char name[GROUP_NAME_MAX + 1];
@@ -24,7 +26,7 @@ struct routes {
     struct ev_loop *ev;
     struct routes_handler handler;
     ev_timer check;
-    struct target targets[GROUP_CELLS_MAX];
+    struct target targets[TARGETS_MAX];
     uint32_t count;
 };
 
@@ -49,49 +51,49 @@ static uint32_t index_of(const struct routes *all, uint64_t cell)
 
 /* -------------------------------------------------------------------- checks */
 
-/* Logs each change in the state of the connection to one other cell.  While messages to that cell
- * keep failing, repeats the warning every RECENT_MS. */
-static void log_state(struct target *t, uint64_t now_ms, bool failed)
+/* Logs each change in the state of the connection to one other cell.  With `repeats`, repeats the
+ * warning every RECENT_MS. */
+static void log_state(const struct routes *all, struct target *t, uint64_t now_ms, bool repeats)
 {
     const enum route_state state = route_state(t->route);
-    if (state == t->logged && (!failed || now_ms - t->logged_ms < RECENT_MS)) {
+    if (state == t->logged && (!repeats || now_ms - t->logged_ms < RECENT_MS)) {
         return;
     }
     t->logged = state;
     t->logged_ms = now_ms;
     if (state == ROUTE_WORKS) {
-        trace_event(TRACE_INFO, "relay.works", trace_text("cell", t->name));
+        trace_event(TRACE_INFO, all->handler.works_event, trace_text("cell", t->name));
     } else {
-        trace_event(TRACE_WARN, "relay.failed", trace_text("cell", t->name),
+        trace_event(TRACE_WARN, all->handler.failed_event, trace_text("cell", t->name),
                     trace_text("reason", route_why(t->route)));
     }
-}
-
-static void log_map_reads(struct target *t)
-{
-    const enum route_state state = route_state(t->route);
-    if (state == ROUTE_WORKS && t->logged != ROUTE_WORKS) {
-        trace_event(TRACE_INFO, "map_check.works", trace_text("cell", t->name));
-    } else if (state != t->logged) {
-        trace_event(TRACE_WARN, "map_check.failed", trace_text("cell", t->name),
-                    trace_text("reason", route_why(t->route)));
-    }
-    t->logged = state;
 }
 
 static void check_target(struct routes *all, struct target *t, uint64_t now_ms)
 {
-    const bool failed = route_check(t->route, now_ms);
-    if (all->handler.map_read != NULL) {
-        log_map_reads(t);
-        return;
-    }
-    log_state(t, now_ms, failed);
+    const bool failed = route_check(t->route, now_ms) && all->handler.answered == NULL;
+    log_state(all, t, now_ms, /* repeats= */ failed);
     if (failed) {
         all->handler.failed(all->handler.context, t->cell,
                             /* refused= */ route_state(t->route) != ROUTE_SILENT,
                             route_why(t->route));
     }
+}
+
+static bool fits(const struct routes *all, const struct target *t, const struct group_cell *cell)
+{
+    const struct route_access access = all->handler.access(all->handler.context);
+    return route_fits(t->route, cell, &access);
+}
+
+static bool is_outdated(const struct routes *all, const struct target *t)
+{
+    if (all->handler.map == NULL) {
+        return false;
+    }
+    const struct group_map *map = all->handler.map(all->handler.context);
+    const struct group_cell *cell = map == NULL ? NULL : group_cell_by_id(map, t->cell);
+    return cell == NULL || !fits(all, t, cell);
 }
 
 static void on_check(struct ev_loop *ev, ev_timer *timer, int events)
@@ -100,13 +102,9 @@ static void on_check(struct ev_loop *ev, ev_timer *timer, int events)
     (void)events;
     struct routes *all = timer->data;
     const uint64_t now_ms = clock_boottime_ms();
-    const struct route_access access = all->handler.access(all->handler.context);
     for (uint32_t i = all->count; i-- > 0;) {
         struct target *t = &all->targets[i];
-        const struct group_map *map = all->handler.map(all->handler.context);
-        const struct group_cell *cell = map == NULL ? NULL : group_cell_by_id(map, t->cell);
-        if (cell == NULL || !route_fits(t->route, cell, &access) ||
-            now_ms - t->used_ms >= ROUTES_UNUSED_MS) {
+        if (is_outdated(all, t) || now_ms - t->used_ms >= ROUTES_UNUSED_MS) {
             remove_target(all, t);
         } else {
             check_target(all, t, now_ms);
@@ -124,7 +122,7 @@ struct routes *routes_new(struct ev_loop *ev, const struct routes_handler *handl
         all->handler = *handler;
         /* No client waits for the failure of a read, so an idle master needn't wake as often. */
         const double every_s =
-            (handler->map_read != NULL ? ROUTE_SILENT_MS : ROUTES_CHECK_MS) / 1000.0;
+            (handler->answered != NULL ? ROUTE_SILENT_MS : ROUTES_CHECK_MS) / 1000.0;
         ev_timer_init(&all->check, on_check, every_s, every_s);
         all->check.data = all;
     }
@@ -146,9 +144,9 @@ void routes_free(struct routes *all)
 static struct target *add_target(struct routes *all, const struct group_cell *cell)
 {
     const struct route_access access = all->handler.access(all->handler.context);
-    const struct route_reader reader = {all->handler.map_read, all->handler.context};
+    const struct route_reader reader = {all->handler.answered, all->handler.context};
     struct route *route =
-        all->count < GROUP_CELLS_MAX ? route_new(all->ev, cell, &access, reader) : NULL;
+        all->count < TARGETS_MAX ? route_new(all->ev, cell, &access, reader) : NULL;
     if (route == NULL) {
         return NULL;
     }
@@ -179,12 +177,16 @@ void routes_send(struct routes *all, const struct group_cell *to, struct bytes m
     }
 }
 
-void routes_read_map(struct routes *all, const struct group_cell *from, uint32_t round,
-                     uint32_t max_age_ms)
+void routes_ask(struct routes *all, const struct group_cell *to,
+                const struct route_question *question)
 {
-    struct target *t = use_target(all, from);
+    const uint32_t i = index_of(all, to->id);
+    if (i < all->count && !fits(all, &all->targets[i], to)) {
+        remove_target(all, &all->targets[i]);
+    }
+    struct target *t = use_target(all, to);
     if (t != NULL) {
-        route_read_map(t->route, t->used_ms, round, max_age_ms);
+        route_ask(t->route, t->used_ms, question);
     }
 }
 
@@ -215,7 +217,7 @@ bool routes_link(const struct routes *all, uint32_t at, struct route_link *ret_l
         return false;
     }
     const struct target *t = &all->targets[at];
-    *ret_link = (struct route_link){t->name, route_state(t->route), route_why(t->route)};
+    *ret_link = (struct route_link){t->cell, t->name, route_state(t->route), route_why(t->route)};
     return true;
 }
 

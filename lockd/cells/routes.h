@@ -10,8 +10,8 @@
  * replica stops being master.  Closing a route drops its messages.  A message is also dropped
  * if it times out or finds the queue full.  The service retransmits whatever still matters.
  *
- * A set whose handler has `map_read` reads the other cells' shard maps instead.  Its failures are
- * only logged, because cells that use no cross-cell transactions needn't reach each other.
+ * A set whose handler has `answered` asks questions instead (routes_ask()).  Its failures fail no
+ * request of a client, because cells that use no cross-cell transactions needn't reach each other.
  *
  * Nothing here blocks.  All functions must be called on the event loop's thread.
  */
@@ -28,7 +28,8 @@ enum {
 
 struct routes_handler {
     /* Returns the current shard map, or NULL if the cell has none or this replica isn't the
-     * master. */
+     * master.  Routes to other cells than the map's are closed.  Without this callback, a route may
+     * lead to any cell. */
     const struct group_map *(*map)(void *context);
     struct route_access (*access)(void *context);
     /* Reports that messages to a cell are failing; service_relay_failed() explains the
@@ -36,7 +37,9 @@ struct routes_handler {
      * watchers, never from within a routes_*() call. */
     void (*failed)(void *context, uint64_t cell, bool refused, const char *why);
     /* NULL for a set that carries messages.  Called only from the event loop's watchers. */
-    void (*map_read)(void *context, uint64_t cell, uint32_t round, struct bytes map);
+    void (*answered)(void *context, uint64_t cell, uint32_t tag, struct bytes content);
+    /* The events that the log shows when a route begins to fail, and when it works again. */
+    const char *failed_event, *works_event;
     void *context;
 };
 
@@ -49,9 +52,9 @@ void routes_free(struct routes *all); /* `all` may be NULL. */
 /* Queues a copy of the message for the cell `to`.  routes_flush() sends it. */
 void routes_send(struct routes *all, const struct group_cell *to, struct bytes message);
 
-/* Queues a read of the map of the cell `from`; see route_read_map(). */
-void routes_read_map(struct routes *all, const struct group_cell *from, uint32_t round,
-                     uint32_t max_age_ms);
+/* Queues a question to the cell `to`; see route_ask(). */
+void routes_ask(struct routes *all, const struct group_cell *to,
+                const struct route_question *question);
 
 /* Writes the queued messages to the sockets, for each cell whose master has been found. */
 void routes_flush(struct routes *all);
@@ -61,6 +64,7 @@ void routes_flush(struct routes *all);
 const char *routes_warning(const struct routes *all, uint32_t at);
 
 struct route_link {
+    uint64_t id;      /* The other cell's id. */
     const char *cell; /* The other cell's name. */
     enum route_state state;
     const char *why; /* Unless the state is ROUTE_WORKS: the cause, and what to do about it. */

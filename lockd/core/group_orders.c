@@ -74,11 +74,11 @@ static void request_order(struct service *s, const struct service_request *reque
 
 void orders_request(struct service *s, const struct service_request *request)
 {
-    /* Any client may complete a migration (OP_GROUP_TAKE).  In a cell with ACLs, only root and
-     * administrators may send the other requests.  Allowing only root wouldn't be enough: root can
-     * connect only on a replica's own machine, but `lockctl group` must reach all cells. */
+    /* Any client may complete a migration (OP_GROUP_TAKE).  In a cell with ACLs, only root,
+     * administrators and the group's replicas may send the other requests.  Root can connect only
+     * on a replica's own machine, but a mover must reach all cells. */
     if (request->op != OP_GROUP_TAKE && !is_unrestricted(s, request->principal) &&
-        !is_administrator(s, request->principal)) {
+        !is_administrator(s, request->principal) && !service_is_replica(s, request->principal)) {
         refuse_request(s, request, LEASE_DENIED);
     } else if (s->epoch == 0 || s->closing) {
         reply_to(s, request, SERVICE_NOT_MASTER);

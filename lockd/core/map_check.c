@@ -35,6 +35,7 @@ struct map_check {
      * from before the outage. */
     bool round_decides;
     uint32_t answered; /* Bit i: the map's cell i has answered in the latest round. */
+    bool acls_in_doubt;
 };
 
 static_assert(GROUP_CELLS_MAX <= 32, "`answered` has a bit for each cell");
@@ -93,6 +94,7 @@ bool map_check_holds_back(const struct service *s)
 bool map_check_refuses(const struct service *s, const struct service_request *request)
 {
     return map_check_holds_back(s) && !operation_is(request->op, OP_IS_ADMIN) &&
+           request->client != SERVICE_STEWARD &&
            !(operation_is(request->op, OP_HAS_LEVEL) && request->level == SERVICE_STALE);
 }
 
@@ -178,7 +180,7 @@ static void count_answer(struct service *s, uint64_t cell)
         c->answered |= map->cells[i].id == cell || map->cells[i].id == s->cell_id ? bit : 0;
         all_answered = all_answered && (c->answered & bit) != 0;
     }
-    if (all_answered) {
+    if (all_answered && !c->acls_in_doubt) {
         end_doubt(s);
     }
 }
@@ -202,6 +204,23 @@ void service_map_read(struct service *s, uint64_t now_ms, uint64_t cell, uint32_
     c->excluded_by = c->excluded_by == cell ? 0 : c->excluded_by;
     if (c->round_decides && round == c->round) {
         count_answer(s, cell);
+    }
+}
+
+/* ------------------------------------------------------------------ steward */
+
+uint64_t service_steward_epoch(const struct service *s)
+{
+    return s->in_group && !s->closing && !s->group_given_up ? s->epoch : 0;
+}
+
+void service_set_acls_in_doubt(struct service *s, uint64_t now_ms, bool in_doubt)
+{
+    struct map_check *c = s->map_check;
+    service_set_time(s, now_ms);
+    c->acls_in_doubt = in_doubt;
+    if (reads_maps(s) && c->round_decides) {
+        count_answer(s, s->cell_id);
     }
 }
 

@@ -7,7 +7,8 @@
  * members, and logs GROUP_GIVE_UP when it finds a newer map without this cell.
  *
  * After a start or a long outage, the master also holds its clients back until all other cells
- * have answered, or for at most SERVICE_MAP_READ_MS.  An ordinary fail-over doesn't wait.
+ * have answered and the steward has copied the root cell's ACLs, or for at most
+ * SERVICE_MAP_READ_MS.  An ordinary fail-over doesn't wait.
  *
  * The maps are read as a client reads the file .group.  Every release answers such a read, and so
  * does a follower, or a master that is still waiting for maps itself.  A message between masters

@@ -12,6 +12,7 @@
  */
 #include "lockd/core/operators.h"
 
+#include "lockd/core/group.h"
 #include "lockd/core/txn.h"
 
 #include "paxos/base/pure.h"
@@ -46,6 +47,16 @@ bool is_unrestricted(const struct service *s, struct bytes principal)
 {
     return lease_has_no_acls(s->state) ||
            bytes_equal(principal, bytes_of(LEASE_ROOT, strlen(LEASE_ROOT)));
+}
+
+bool service_is_replica(const struct service *s, struct bytes principal)
+{
+    struct bytes rest = principal;
+    const bool has_scheme =
+        group_is_word(group_cut(&rest, '/'), "lockd:") && group_cut(&rest, '/').size == 0;
+    const struct bytes cell = group_cut(&rest, '/');
+    return has_scheme && group_has_cell(s, cell) &&
+           group_is_word(group_cut(&rest, '/'), "replica") && rest.size > 0;
 }
 
 bool service_lists_operator(const struct service *s, struct bytes principal)

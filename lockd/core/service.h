@@ -571,6 +571,20 @@ enum {
 void service_map_read(struct service *s, uint64_t now_ms, uint64_t cell, uint32_t round,
                       struct bytes map);
 
+/* Returns true if the principal is lockd://CELL/replica/ID, as in a replica's certificate, and CELL
+ * belongs to this cell's group.  Such a principal may send orders and two-phase commit messages. */
+bool service_is_replica(const struct service *s, struct bytes principal);
+
+/* The client number of the steward (lockd/steward/), whose requests are never held back. */
+#define SERVICE_STEWARD UINT64_MAX
+
+/* Returns the epoch of this replica's mastership if its steward should work, and otherwise 0. */
+uint64_t service_steward_epoch(const struct service *s);
+
+/* Reports whether the steward is comparing the cell's ACLs with the root cell's.  After a start or
+ * an outage, the master holds its clients back for that, at most for SERVICE_MAP_READ_MS. */
+void service_set_acls_in_doubt(struct service *s, uint64_t now_ms, bool in_doubt);
+
 /* ------------------------------------------------------------- credentials */
 
 /* What identifies a credential: its public id, and the SHA-256 of its secret. */

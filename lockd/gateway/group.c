@@ -25,7 +25,7 @@ static const char *pause_text(enum lease_pause pause)
                "bind the session to that cell and try again";
     case LEASE_PAUSE_SEALED:
         return "the map of the group is being changed, and this top-level name doesn't exist "
-               "here; not executed, try again; if this lasts, run `lockctl group move`";
+               "here; not executed, try again; if this lasts, run `lockctl health --group`";
     case LEASE_PAUSE_RESTORED:
         return "its cell was restored, and serves nothing until the group admits it again; "
                "not executed, run `lockctl group add`";

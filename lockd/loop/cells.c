@@ -51,10 +51,9 @@ static bool has_endpoint(struct bytes endpoints, const char *suffix, bool exact)
     return false;
 }
 
-/* A replica may listen on several client ports.  Returns the index of the one that the shard map
- * lists for this cell.  The map may spell the host differently, or predate this replica, so a
- * matching port number is accepted if no address matches.  If nothing matches, returns 0. */
-static uint32_t port_in_map(const struct loop *l)
+/* The map may spell the host differently, or predate this replica, so a matching port number is
+ * accepted if no address matches.  If nothing matches, returns 0. */
+uint32_t loop_port_in_map(const struct loop *l)
 {
     const struct group_map *map = lease_group_map(service_state(l->service));
     const struct bytes name = bytes_of(l->config->cell, strlen(l->config->cell));
@@ -76,10 +75,10 @@ bool loop_port_reaches_cells(const struct loop *l, uint32_t port)
 {
     const struct group_map *map = lease_group_map(service_state(l->service));
     return map != NULL && map->cells_count > 1 && !l->config->other_cells.has_tls &&
-           l->config->listeners[port].tls.ca[0] != '\0' && port == port_in_map(l);
+           l->config->listeners[port].tls.ca[0] != '\0' && port == loop_port_in_map(l);
 }
 
-static struct route_access access_of(void *context)
+struct route_access loop_route_access(void *context)
 {
     const struct loop *l = context;
     const struct config_other_cells *config = &l->config->other_cells;
@@ -88,7 +87,7 @@ static struct route_access access_of(void *context)
                                   .tls_name = config->tls_name,
                                   .credential = config->credential};
     if (!config->has_tls) {
-        const uint32_t port = port_in_map(l);
+        const uint32_t port = loop_port_in_map(l);
         access.certificates = l->ports[port].certificates;
         if (access.certificates != NULL && l->config->listeners[port].tls.ca[0] == '\0') {
             access.obstacle = "this replica's port has \"tls\" without \"ca\", so it can't "
@@ -106,8 +105,12 @@ static void on_failed(void *context, uint64_t cell, bool refused, const char *wh
 
 void loop_send_relays(struct loop *l, const struct service_output *out)
 {
-    const struct routes_handler handler = {
-        .map = map_of_master, .access = access_of, .failed = on_failed, .context = l};
+    const struct routes_handler handler = {.map = map_of_master,
+                                           .access = loop_route_access,
+                                           .failed = on_failed,
+                                           .failed_event = "relay.failed",
+                                           .works_event = "relay.works",
+                                           .context = l};
     const struct group_map *map = lease_group_map(service_state(l->service));
     l->routes = l->routes != NULL ? l->routes : routes_new(l->ev, &handler);
     if (l->routes == NULL || map == NULL) {
@@ -127,6 +130,9 @@ void loop_send_relays(struct loop *l, const struct service_output *out)
 static void on_map_read(void *context, uint64_t cell, uint32_t round, struct bytes map)
 {
     const struct loop *l = context;
+    if (map.size == 0) {
+        return;
+    }
     if (lease_group_is_given_up_by(service_state(l->service), map)) {
         trace_event(TRACE_WARN, "group.given_up",
                     trace_text("reason", "the group has removed this cell as lost, so it serves "
@@ -137,8 +143,14 @@ static void on_map_read(void *context, uint64_t cell, uint32_t round, struct byt
 
 void loop_read_maps(struct loop *l, uint32_t round)
 {
-    const struct routes_handler handler = {
-        .map = map_of_master, .access = access_of, .map_read = on_map_read, .context = l};
+    const struct routes_handler handler = {.map = map_of_master,
+                                           .access = loop_route_access,
+                                           .answered = on_map_read,
+                                           .failed_event = "map_check.failed",
+                                           .works_event = "map_check.works",
+                                           .context = l};
+    const struct route_question read = {
+        .tag = round, .method = OP_NODE_GET, .max_age_ms = SERVICE_MAP_READ_MS};
     const struct group_map *map = lease_group_map(service_state(l->service));
     l->map_routes = l->map_routes != NULL ? l->map_routes : routes_new(l->ev, &handler);
     if (l->map_routes == NULL) {
@@ -146,15 +158,10 @@ void loop_read_maps(struct loop *l, uint32_t round)
     }
     for (uint32_t i = 0; i < map->cells_count; i++) {
         if (!group_is_word(map->cells[i].name, l->config->cell)) {
-            routes_read_map(l->map_routes, &map->cells[i], round, SERVICE_MAP_READ_MS);
+            routes_ask(l->map_routes, &map->cells[i], &read);
         }
     }
     routes_flush(l->map_routes);
-}
-
-bool loop_group_link(const struct loop *l, uint32_t at, struct route_link *ret_link)
-{
-    return routes_link(l->map_routes, at, ret_link);
 }
 
 /* ----------------------------------------------------------------- receiving */
@@ -168,6 +175,13 @@ static const char *replica_name(struct loop *l, uint64_t client)
     return identity != NULL && !identity->by_credential && identity->replica[0] != '\0'
                ? identity->replica
                : NULL;
+}
+
+const char *loop_group_replica(struct loop *l, uint64_t client)
+{
+    const char *name = replica_name(l, client);
+    return name != NULL && service_is_replica(l->service, bytes_of(name, strlen(name))) ? name
+                                                                                        : NULL;
 }
 
 /* Adds the reason to a reply that refuses another cell's message.  The reply may point into

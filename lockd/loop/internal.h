@@ -36,6 +36,7 @@
 #include "lockd/os/listener.h"
 #include "lockd/os/polling.h"
 #include "lockd/peers/peer.h"
+#include "lockd/steward/steward.h"
 #include "lockd/store/writer.h"
 
 /* A port for clients, and the principal that these act as. */
@@ -71,6 +72,8 @@ struct loop {
     struct loop_files *files;
     struct routes *routes;                  /* NULL: it has sent nothing to another cell. */
     struct routes *map_routes;              /* NULL: it has read no other cell's map. */
+    struct steward *steward;                /* NULL: the cell is in no group. */
+    struct routes *steward_routes;          /* NULL: the steward calls no other cell. */
     struct warning_list *warnings;          /* Of tls.c. */
     struct loop_limits *limits;             /* NULL: no principal has limits. */
 
@@ -196,6 +199,19 @@ void loop_revoke(struct loop *l, const struct service_output *out);
 
 /* Does this replica, as master, use the certificate of this port as a client of other cells? */
 bool loop_port_reaches_cells(const struct loop *l, uint32_t port);
+
+/* A replica may listen on several client ports.  Returns the index of the one that the shard map
+ * lists for this cell. */
+uint32_t loop_port_in_map(const struct loop *l);
+
+/* The `access` of a struct routes_handler whose context is the loop. */
+struct route_access loop_route_access(void *context);
+
+/* Returns the name in the client's certificate if that is of a replica of the group, or NULL. */
+const char *loop_group_replica(struct loop *l, uint64_t client);
+
+/* Call before each turn of the service. */
+void loop_run_steward(struct loop *l, uint64_t now_ms, uint64_t wall_ms);
 
 /* Sends `out->relays`, of which there must be some. */
 void loop_send_relays(struct loop *l, const struct service_output *out);

@@ -39,12 +39,15 @@ static void on_client_request(void *context, uint64_t now_ms, uint64_t client,
         loop_confirm_forward(l, client, tag);
         return;
     }
-    if (loop_identify(l, client, tag, request)) {
+    /* The limits of principals and the setting `identities` don't apply to another steward. */
+    const bool is_order = request->method == OP_GROUP_ORDER || request->method == OP_GROUP_QUERY;
+    const char *replica = is_order ? loop_group_replica(l, client) : NULL;
+    if (replica == NULL && loop_identify(l, client, tag, request)) {
         return;
     }
-    const char *principal = clients_principal(l->clients, client);
+    const char *principal = replica != NULL ? replica : clients_principal(l->clients, client);
     audit_request(l->audit, client, tag, principal, request);
-    if (!loop_admit(l, now_ms, client, tag, principal, request)) {
+    if (replica == NULL && !loop_admit(l, now_ms, client, tag, principal, request)) {
         return;
     }
     gateway_request(l->gateway, request, client, tag, principal, &decoded);
@@ -210,7 +213,9 @@ static bool run_round(struct loop *l, uint64_t *ret_wake_at_ms)
     l->now_us = clock_boottime_us();
     const uint64_t now_ms = l->now_us / 1000;
     look_for_pause(l, now_ms);
-    const struct service_output *out = service_turn(l->service, now_ms, clock_wall_ms());
+    const uint64_t wall_ms = clock_wall_ms();
+    loop_run_steward(l, now_ms, wall_ms);
+    const struct service_output *out = service_turn(l->service, now_ms, wall_ms);
     loop_act(l, now_ms, out);
     *ret_wake_at_ms = out->wake_at_ms;
     const bool more = out->more;
@@ -305,6 +310,9 @@ static void on_prepare(struct ev_loop *ev, ev_prepare *prepare, int events)
         trace_event(TRACE_WARN, "loop.slow", trace_number("ms", now_ms - l->polled_ms));
     }
     wake_at_ms = min_of(wake_at_ms, clients_wake_ms(l->clients));
+    if (l->steward != NULL) {
+        wake_at_ms = min_of(wake_at_ms, steward_wake_ms(l->steward));
+    }
     set_wake(l, more || l->client_resumed || clients_have_more(l->clients) ? 0 : wake_at_ms);
     if (l->stopping) {
         stop_if_done(l, now_ms);
@@ -575,6 +583,8 @@ static bool close_loop(struct loop *l)
     peers_free(l->peers);
     routes_free(l->routes);
     routes_free(l->map_routes);
+    routes_free(l->steward_routes);
+    steward_destroy(l->steward);
     gateway_free(l->gateway);
     last_backup_close(l->last_backup);
     loop_close_limits(l);

@@ -20,6 +20,10 @@ void loop_reply(struct loop *l, uint64_t client, uint64_t tag, struct wire_reply
 
 static void reply(struct loop *l, uint64_t now_ms, const struct service_reply *answer)
 {
+    if (answer->client == SERVICE_STEWARD) {
+        steward_reply(l->steward, now_ms, answer);
+        return;
+    }
     struct wire_reply wire;
     const char *principal = clients_principal(l->clients, answer->client);
     gateway_reply(l->gateway, answer, clients_port_principal(l->clients, answer->client),
@@ -84,7 +88,9 @@ static void send_messages(struct loop *l, const struct paxos_message *messages, 
 void loop_act(struct loop *l, uint64_t now_ms, const struct service_output *out)
 {
     for (uint32_t i = 0; i < out->held_count; i++) {
-        clients_extend_deadline(l->clients, out->held[i].client, meter_tag(out->held[i].tag));
+        if (out->held[i].client != SERVICE_STEWARD) {
+            clients_extend_deadline(l->clients, out->held[i].client, meter_tag(out->held[i].tag));
+        }
     }
     /* Send messages first, so that the peers' disks work at the same time as ours. */
     send_messages(l, out->at_once, out->at_once_count);

@@ -33,12 +33,13 @@ simulator_sources = files(
   'group/ledger_migrations.c', 'group/ledger_twophase.c', 'group/ledger_txns.c', 'group/movers.c',
   'group/ops.c', 'group/relays.c', 'group/restore.c', 'group/rounds.c', 'group/run.c',
   'group/scaling.c', 'group/tcp.c', 'group/txns.c', 'group/users.c', 'group/watchers.c',
+  'group/stewards.c',
 )
 locksim_exe = executable('locksim', simulator_sources, gateway_sources,
   include_directories: root, dependencies: [jansson, sqlite, argp],
   link_args: ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=realloc'],
   link_with: [check_lib, mover_lib, client_engine_lib, fence_lib, wire_lib, service_lib, store_lib,
-              drive_lib, lease_lib, paxos_lib],
+              steward_lib, drive_lib, lease_lib, paxos_lib],
   install: true)
 # Meson would let malloc() fill all memory, and the simulator takes three times as long.
 test('sim', locksim_exe, args: ['--tap'], suite: 'sim', protocol: 'tap', timeout: 1200,

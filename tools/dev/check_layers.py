@@ -68,9 +68,12 @@ TABLE = (
      Only(FIVE | {"stdio.h", "stdarg.h", "inttypes.h"})),
     ("lease/*", ["lease/*", "paxos/base/*"], Only(FIVE)),
     ("lockd/core/*", ["paxos/*", "lease/*", "lockd/core/*", "lockd/store/store.h"], Only(FIVE)),
-    # The mover is pure, except that it uses the heap.
+    # The mover and the steward are pure, except that they use the heap.
     ("lockd/mover/*", ["lockd/mover/*", "lease/api/*", "paxos/base/*"],
      Only(FIVE | {"stdio.h", "stdarg.h", "inttypes.h", "stdlib.h"})),
+    ("lockd/steward/*",
+     ["lockd/steward/*", "lockd/mover/mover.h", "lockd/core/service.h", "lease/api/*",
+      "lease/group/group.h"], Only(FIVE | {"stdio.h", "stdlib.h"})),
 
     # The daemon's shell: only one module uses each third-party library.
     ("lockd/store/store.h", ["paxos/*", "lease/*"], Only(FIVE)),

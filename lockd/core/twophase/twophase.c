@@ -203,18 +203,6 @@ void twophase_answered(struct service *s, const struct lease_command *command,
 
 /* ----------------------------------------------------------------- messages */
 
-/* Returns whether the principal has the form lockd://CELL/replica/ID, as in a replica's
- * certificate, and CELL belongs to this group. */
-static bool is_replica(const struct service *s, struct bytes principal)
-{
-    struct bytes rest = principal;
-    const bool has_scheme =
-        group_is_word(group_cut(&rest, '/'), "lockd:") && group_cut(&rest, '/').size == 0;
-    const struct bytes cell = group_cut(&rest, '/');
-    return has_scheme && group_has_cell(s, cell) &&
-           group_is_word(group_cut(&rest, '/'), "replica") && rest.size > 0;
-}
-
 static void receive(struct service *s, const struct twophase_message *m)
 {
     if (m->step == TWOPHASE_PONG || m->step == TWOPHASE_VOTE || m->step == TWOPHASE_DONE) {
@@ -249,7 +237,7 @@ enum service_outcome service_relayed(struct service *s, uint64_t now_ms, struct 
     if (s->epoch == 0) {
         return SERVICE_NOT_MASTER;
     }
-    if (!is_replica(s, principal) && !is_unrestricted(s, principal) &&
+    if (!service_is_replica(s, principal) && !is_unrestricted(s, principal) &&
         !is_administrator(s, principal)) {
         return SERVICE_REFUSED;
     }

@@ -180,8 +180,11 @@ static void turn(struct world *w, struct replica *r)
             world_fail(w, "bounded", "replica %u takes turns without end", r->index + 1);
         }
         const uint64_t now_ms = replica_now_ms(w, r);
-        const struct service_output *out =
-            service_turn(service_of(r), now_ms, w->now_us / WORLD_MS);
+        struct service *service = service_of(r);
+        if (w->hooks != NULL) {
+            w->hooks->before_turn(w, r);
+        }
+        const struct service_output *out = service_turn(service, now_ms, w->now_us / WORLD_MS);
         paxos_status(service_paxos(r->service), now_ms, &r->status);
         audit_turned(w, r);
         forwarding_turned(w, r);
@@ -194,6 +197,9 @@ static void turn(struct world *w, struct replica *r)
         service_advance(service_of(r));
         if (!more) {
             set_timer(w, r, wake_at_ms);
+            if (w->hooks != NULL) {
+                set_timer(w, r, w->hooks->wake_ms(w, r));
+            }
             break;
         }
     }
@@ -289,6 +295,11 @@ void replica_map_read(struct world *w, struct replica *r, uint64_t cell, uint32_
                       struct bytes map)
 {
     service_map_read(service_of(r), replica_now_ms(w, r), cell, round, map);
+    schedule_turn(w, r);
+}
+
+void replica_wake(struct world *w, struct replica *r)
+{
     schedule_turn(w, r);
 }
 

@@ -118,6 +118,7 @@ enum service_outcome replica_relayed(struct world *w, struct replica *r, struct 
 void replica_relay_failed(struct world *w, struct replica *r, uint64_t cell);
 void replica_map_read(struct world *w, struct replica *r, uint64_t cell, uint32_t round,
                       struct bytes map);
+void replica_wake(struct world *w, struct replica *r); /* After input that a hook has given. */
 void replica_forget(struct world *w, struct replica *r, uint64_t connection);
 void replica_slow(struct world *w, struct replica *r, uint64_t connection, bool slow);
 void replica_peer_gone(struct world *w, struct replica *r, paxos_id peer);

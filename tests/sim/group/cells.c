@@ -176,16 +176,23 @@ static void configure(struct world *w, struct service_config *config)
     config->queue_commands_max = QUEUE_COMMANDS;
 }
 
+static void on_reply(struct world *w, struct replica *r, const struct service_reply *reply)
+{
+    (reply->client == SERVICE_STEWARD ? stewards_reply : tcp_reply)(w, r, reply);
+}
+
 /* ------------------------------------------------------------- start and stop */
 
 void cells_init(struct group *g)
 {
     static const struct world_hooks hooks = {
         .configure = configure,
-        .reply = tcp_reply,
+        .reply = on_reply,
         .event = tcp_event,
         .relay = relays_send,
         .read_maps = given_up_read_maps,
+        .before_turn = stewards_run,
+        .wake_ms = stewards_wake_ms,
     };
     for (uint32_t i = 0; i < g->plan.cells; i++) {
         struct cell *c = &g->cells[i];

@@ -94,7 +94,8 @@ const char *given_up_unaware(struct group *g)
 {
     for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
         const bool is_empty_and_sealed = c->report.seal != 0 && c->report.names_count == 0;
-        if (c->fate != CELL_GIVEN_UP || is_empty_and_sealed) {
+        if (c->fate != CELL_GIVEN_UP || is_empty_and_sealed ||
+            c->report.membership == GROUP_FORMER) {
             continue;
         }
         if (!lease_group_is_given_up(c->state)) {

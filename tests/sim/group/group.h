@@ -9,6 +9,7 @@
  *     tcp.c       connections to the real gateways
  *     relays.c    the messages between the masters of different cells
  *     movers.c    operators, who run the real mover (the code that drives migrations)
+ *     stewards.c  the real steward in each replica, and its connections to other cells
  *     faults.c    faults of cells, links, clients and movers, some timed to a protocol step
  *     users.h     client processes on the real engine, and their calls
  *     ledger.h    the reference model: the one namespace that the cells together must equal
@@ -26,9 +27,9 @@
 #include "lease/group/group.h"
 #include "lease/twophase/twophase.h"
 #include "libclient/shared/wire/wire.h"
+#include "lockd/mover/mover.h"
 #include "tests/sim/cell/replica.h"
 #include "tests/sim/world/run.h"
-#include "lockd/mover/mover.h"
 
 #define GROUP_NAME "g"
 
@@ -61,6 +62,7 @@ struct group_plan {
     uint32_t workloads;    /* Mask of the enabled workloads (enum work). */
     bool large_files; /* One directory is so large that its migration needs several pieces. */
     struct plan_front front; /* Of each cell.  For its users all addresses lead there. */
+    bool stewards;    /* Masters run their stewards, as if the cells trusted each other. */
     bool measuring;   /* The run measures performance, and skips the ledger's checks. */
 
     bool mover_faults; /* Movers are killed and stopped; orders are lost, late and repeated. */
@@ -120,6 +122,7 @@ struct group {
     struct tcp *tcp;
     struct relays *relays;
     struct movers *movers;
+    struct stewards *stewards;
     struct users *users;
     struct ledger *ledger;
     uint32_t losses;  /* How many cells have been lost so far. */
@@ -319,6 +322,17 @@ void movers_stop_one(struct group *g, uint64_t for_us);
 
 /* Sends a request as an operator, and ignores the reply. */
 void movers_send(struct group *g, struct cell *c, const struct wire_request *request);
+
+/* -------------------------------------------------------------- stewards.c */
+
+void stewards_start(struct group *g);
+void stewards_stop(struct group *g);
+void stewards_run(struct world *w, struct replica *r);
+uint64_t stewards_wake_ms(struct world *w, struct replica *r);
+void stewards_reply(struct world *w, struct replica *r, const struct service_reply *reply);
+
+/* For group_run_until(): work is unfinished, although no operator is needed for it. */
+const char *stewards_unfinished(struct group *g);
 
 /* ---------------------------------------------------------------- faults.c */
 

@@ -22,7 +22,6 @@ enum {
     /* Copying the ACLs takes one step for the directory and one for the file. */
     COPY_STEPS = 2,
     GOAL_WITHIN_S = 120,
-    REVISION_BITS = 21, /* As in lockd/boot/recover.c. */
     ACTIONS_MAX = 1000, /* The limit of a mover's actions without a wait. */
 };
 
@@ -327,7 +326,7 @@ static struct mover_goal goal_of(struct group *g, enum mover_goal_kind kind, con
     if (kind == MOVER_REMOVE && c != NULL && c->fate != CELL_ALIVE) {
         goal.lost = true;
         goal.lost_ms = CLOSED_MS;
-        goal.revision_floor = (g->world.now_us / WORLD_SECOND + 1) << REVISION_BITS;
+        goal.revision_floor = mover_revision_floor(g->world.now_us / WORLD_MS);
     }
     return goal;
 }

@@ -18,6 +18,8 @@ enum {
     RECONNECTED_S = 4, /* The time for clients to reconnect after a repair. */
     SETTLED_S = 4,     /* The length of the phase in which all calls must succeed. */
     WITHIN_S = 120,
+    STEWARDS_PERCENT = 70,
+    STEWARDS_WITHIN_S = 40, /* Covers the longest patience of a steward. */
     STORM_DELAYS_MAX = 300, /* The longest duration of a storm, in network delays. */
 };
 
@@ -101,6 +103,7 @@ static void draw(struct group *g, void *context)
         draw_faults(g);
         plan->front = plan_draw_front(g->world.seed);
     }
+    plan->stewards = group_mix(g->world.seed) % 100 < STEWARDS_PERCENT;
     cells_init(g);
     /* Some runs have no nemesis, because only then does faults.c know when each fault ends. */
     const bool has_nemesis = plan->cell_faults && draw_percent(g, 65);
@@ -118,9 +121,9 @@ static void describe(const struct group_plan *plan, char *text, size_t size)
     };
     size_t length = (size_t)snprintf(
         text, size,
-        "%u cells, %u clients, %u operators%s; delay %u-%u us; faults:%s%s%s%s%s%s; work:%s",
-        plan->cells, plan->users, plan->operators, plan_describe_front(&plan->front),
-        plan->delay_us_min, plan->delay_us_max,
+        "%u cells, %u clients, %u operators%s%s; delay %u-%u us; faults:%s%s%s%s%s%s; work:%s",
+        plan->cells, plan->users, plan->operators, plan->stewards ? ", stewards" : "",
+        plan_describe_front(&plan->front), plan->delay_us_min, plan->delay_us_max,
         plan->mover_faults ? " movers" : "", plan->user_faults ? " clients" : "",
         plan->cell_faults ? " cells" : "", plan->link_faults ? " links" : "",
         plan->ends_sessions ? " endings" : "", plan->losses > 0 ? " losses" : "",
@@ -169,6 +172,7 @@ static void recover(struct group *g)
     group_run_for(g, calm ? 0 : FAULTS_LINGER_S * WORLD_SECOND);
     group_run_until(g, locks_closed, WITHIN_S);
     group_run_until(g, movers_running, WITHIN_S);
+    group_run_until(g, stewards_unfinished, STEWARDS_WITHIN_S);
     movers_repair(g);
     movers_run_goal(g, MOVER_REBALANCE, /* cell= */ NULL);
     group_run_for(g, calm ? 0 : RECONNECTED_S * WORLD_SECOND);
@@ -255,6 +259,7 @@ void group_play(uint64_t seed, bool tracing, const struct group_play *play,
         ledger_start(g);
         users_start(g);
         movers_start(g);
+        stewards_start(g);
         tcp_start(g);
         relays_start(g);
         cells_start(g);
@@ -263,6 +268,7 @@ void group_play(uint64_t seed, bool tracing, const struct group_play *play,
         ret_result->good = true;
         users_stop(g);
         movers_stop(g);
+        stewards_stop(g);
         cells_stop(g);
         relays_stop(g);
         tcp_stop(g);

@@ -40,6 +40,9 @@
     X(watch_follows, "a watch gets an event after its name has moved")                             \
     X(observer_follows, "an observer gets a new leader after the election has moved")              \
     X(acl_copied, "a client copies its write of an ACL to other cells")                            \
+    X(steward_changes_map, "a master finishes a change of the map")                                \
+    X(steward_takes, "a master finishes a migration")                                              \
+    X(steward_leaves, "a cell that a change of the map has left behind ends the change")           \
     X(movers_overlap, "two movers run at once")                                                    \
     X(mover_resumes, "a mover continues after it was stopped for seconds")                         \
     X(cell_readmitted, "a restored cell is readmitted")                                            \

@@ -79,6 +79,9 @@ struct world_hooks {
     void (*event)(struct world *w, struct replica *r, const struct service_event *event);
     void (*relay)(struct world *w, struct replica *r, const struct service_relay *relay);
     void (*read_maps)(struct world *w, struct replica *r, uint32_t round);
+    /* Called before and after each turn of a replica.  The second returns when to take the next. */
+    void (*before_turn)(struct world *w, struct replica *r);
+    uint64_t (*wake_ms)(struct world *w, struct replica *r);
 };
 
 enum { WORLD_FAILURE_MAX = 768 };
