@@ -20,8 +20,10 @@ enum {
     /* The largest directory that can migrate: its serialised size, and its number of nodes. */
     GROUP_MIGRATION_BYTES_MAX = 8 * 1024 * 1024,
     GROUP_MIGRATION_NODES_MAX = 20000,
-    /* The longest encoded message: GROUP_PIECE_MAX bytes of data, plus fixed fields and names. */
-    GROUP_MESSAGE_MAX = GROUP_PIECE_MAX + 1024,
+    /* The most data of GROUP_READ_ACLS and GROUP_COPY_ACLS: the largest file, with its names. */
+    GROUP_ACLS_DATA_MAX = GROUP_PIECE_MAX + 2048,
+    /* The longest encoded message: the most data, plus fixed fields and names. */
+    GROUP_MESSAGE_MAX = GROUP_ACLS_DATA_MAX + 1024,
     /* How long a migration may pause the writes to a directory before the master cancels it. */
     GROUP_FREEZE_MS_DEFAULT = 800,
     GROUP_FREEZE_MS_MAX = 60000,
@@ -99,7 +101,7 @@ enum group_step {
 
     /* A query that returns one page of the cell's ACLs: acl/, and the root directory's lists. */
     GROUP_READ_ACLS,
-    /* Makes the cell's ACLs equal to a page that GROUP_READ_ACLS has returned in the root cell. */
+    /* Changes the cell's ACLs to match the root cell's; see lease/group/acl_copy.h. */
     GROUP_COPY_ACLS,
     /* A query after which the master starts no cross-cell transaction, migration or map change for
      * a while, so that a backup can cut all cells between them. */
@@ -197,9 +199,11 @@ struct group_order {
             struct bytes map; /* The text of the other cell's map. */
         } give_up;
         struct {
-            /* GROUP_COPY_ACLS: the version that the receiving cell's ACLs must still have. */
+            /* GROUP_COPY_ACLS: the version that the receiving cell's ACLs must still have.
+             * GROUP_READ_ACLS: 0, or a revision at which the sender already knows them. */
             uint64_t version;
-            /* GROUP_READ_ACLS: where the page begins.  GROUP_COPY_ACLS: the page. */
+            /* GROUP_READ_ACLS: the path after which the page begins; empty for the first page.
+             * GROUP_COPY_ACLS: the changes. */
             struct bytes data;
         } acls;
         struct {
@@ -499,7 +503,7 @@ static inline bool group_order_decode(struct bytes bytes, struct group_order *re
     *ret_order = group_order_from_raw(&raw);
     return read_done(&r) && format == GROUP_FORMAT && step >= GROUP_LOOK &&
            step <= GROUP_STEP_LAST && raw.name.size <= GROUP_TOP_MAX &&
-           raw.data.size <= GROUP_PIECE_MAX;
+           raw.data.size <= (step == GROUP_COPY_ACLS ? GROUP_ACLS_DATA_MAX : GROUP_PIECE_MAX);
 }
 
 static inline void group_migration_encode(const struct group_migration *m, struct writer *w)

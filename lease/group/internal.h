@@ -12,6 +12,8 @@
  *     migration.c    the orders that migrate a directory
  *     pack.c         serialises a directory for a migration, and removes the directory
  *     unpack.c       validates a serialised directory, and recreates the directory
+ *     acl_page.c     serialises the ACLs, for another cell to copy
+ *     acl_copy.c     the order that changes this cell's copy of the root cell's ACLs
  *     report.c       answers orders and queries
  *     records.c      creates, finds and removes the records
  *     rows.c         stores and loads the records, and checks their invariants
@@ -82,6 +84,7 @@ struct group {
     uint64_t announced_to;
     uint32_t freeze_ms;
     struct migration outgoing, incoming;
+    uint64_t acls_version; /* See lease_acls_version(). */
 
     /* The following members aren't stored in this record, but rebuilt from other records. */
 
@@ -95,6 +98,8 @@ struct group {
 
     /* Why the last command got LEASE_MOVED or LEASE_PAUSED.  Not replicated. */
     struct lease_placement refusal;
+    /* No ACL node has changed after this revision.  Not replicated, so only queries may use it. */
+    uint64_t acls_changed;
 };
 
 /* A record about one top-level name.  It is either a placement override, which says that the name
@@ -204,6 +209,9 @@ bool group_is_leaving(const struct lease_state *l);
 /* Call whenever a node changes.  If the node's directory has already been serialised for an
  * uncommitted migration, this cancels the migration, because the serialised copy is out of date. */
 void group_path_changed(struct lease_state *l, struct bytes path);
+
+/* Call for each event other than those of locks, to track changes of the ACL nodes. */
+void group_node_changed(struct lease_state *l, struct bytes path);
 void binding_on_session_ended(struct lease_state *l, const struct session *session);
 
 /* Call when an operator ends a session.  The session may have named a session in another cell to
@@ -278,6 +286,13 @@ typedef enum group_verdict group_execute(struct lease_state *l, const struct lea
 group_execute order_seal, order_assign, order_open, order_give_up;
 group_execute order_announce, order_withdraw, order_freeze, order_give, order_ack, order_thaw;
 group_execute order_expect, order_piece, order_full, order_take, order_drop;
+group_execute order_copy_acls;
+void effects_copy_acls(const struct effects_context *f, const struct group_order *order);
+
+/* Validate a GROUP_READ_ACLS, and append the page that answers it. */
+bool acl_page_query_valid(const struct group_order *query);
+void acl_page_append(const struct lease_state *l, const struct group_order *query,
+                     struct writer *w);
 
 /* Checks whether the directory `name` is ready to start migrating, and returns GROUP_DONE or the
  * obstacle.  GROUP_UNBOUND means that a client holds a lock or an ephemeral node in the directory,

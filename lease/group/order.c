@@ -25,7 +25,7 @@ static const struct {
     [GROUP_FULL] = {order_full, false},         [GROUP_GIVE] = {order_give, false},
     [GROUP_TAKE] = {order_take, false},         [GROUP_ACK] = {order_ack, false},
     [GROUP_THAW] = {order_thaw, false},         [GROUP_DROP] = {order_drop, false},
-    [GROUP_GIVE_UP] = {order_give_up, true},
+    [GROUP_GIVE_UP] = {order_give_up, true},    [GROUP_COPY_ACLS] = {order_copy_acls, false},
 };
 
 static enum group_verdict execute(struct lease_state *l, const struct lease_at *at,
@@ -65,7 +65,12 @@ enum lease_rc machine_group(struct lease_state *l, const struct lease_at *at,
 bool effects_group(const struct effects_context *f, const struct lease_command *c)
 {
     struct group_order order;
-    if (group_order_decode(c->order, &order) && steps[order.step].drops_caches) {
+    if (!group_order_decode(c->order, &order)) {
+        return true;
+    }
+    if (order.step == GROUP_COPY_ACLS) {
+        effects_copy_acls(f, &order);
+    } else if (steps[order.step].drops_caches) {
         f->caller->changes_all(f->caller->context, LEASE_CHANGES_NODE | LEASE_CHANGES_EXISTENCE |
                                                        LEASE_CHANGES_VISIBILITY);
     }

@@ -12,6 +12,7 @@ void group_create(struct lease_state *l)
     assert(l->group == NULL);
     l->group = memory_allocate(l, sizeof *l->group);
     memset(l->group, 0, sizeof *l->group);
+    l->group->acls_changed = l->counters.revision;
     record_added(l, &l->group->record, (struct record_key){.kind = RECORD_GROUP});
 }
 

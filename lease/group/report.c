@@ -101,9 +101,7 @@ void lease_group_report(const struct lease_state *l, uint64_t cell, enum group_v
     assert(!w->failed);
 }
 
-/* Appends one page of this cell's top-level names to the encoded group_report in `w`.  The page
- * starts with the first name that sorts after `after`.  The report must end with an empty data
- * field; this function fills that field and updates its length. */
+/* Appends one page of this cell's top-level names, from the first that sorts after `after`. */
 static void append_names(const struct lease_state *l, struct bytes after, struct writer *w)
 {
     const size_t begin = w->size;
@@ -113,6 +111,19 @@ static void append_names(const struct lease_state *l, struct bytes after, struct
             write_raw(w, node->name, node->name_size);
             write_u8(w, '\n');
         }
+    }
+}
+
+/* Appends the page that `query` asks for to the encoded group_report in `w`.  The report must end
+ * with an empty data field; this function fills that field and updates its length. */
+static void append_page(const struct lease_state *l, const struct group_order *query,
+                        struct writer *w)
+{
+    const size_t begin = w->size;
+    if (query->step == GROUP_NAMES) {
+        append_names(l, query->names.after, w);
+    } else {
+        acl_page_append(l, query, w);
     }
     struct writer length = writer_over(w->data + begin - sizeof(uint32_t), sizeof(uint32_t));
     write_u32(&length, (uint32_t)(w->size - begin));
@@ -128,8 +139,8 @@ static struct bytes map_text(const struct lease_state *l, bool next)
                : node_content(node_child(l->root, group_file_name()));
 }
 
-/* Answers the queries that need `l->group`: GROUP_MAPS, GROUP_PROBE and GROUP_READ.  Stores the
- * result in `report`, and returns GROUP_DONE or the reason for a refusal. */
+/* Answers the queries that need `l->group`, which are all but GROUP_LOOK and GROUP_NAMES.  Stores
+ * a result in `report`, and returns GROUP_DONE or the reason for a refusal. */
 static enum group_verdict answer(const struct lease_state *l, const struct group_order *query,
                                  struct group_report *report)
 {
@@ -139,6 +150,9 @@ static enum group_verdict answer(const struct lease_state *l, const struct group
     if (query->step == GROUP_MAPS) {
         report->map = map_text(l, query->maps.next);
         return GROUP_DONE;
+    }
+    if (query->step == GROUP_READ_ACLS) {
+        return acl_page_query_valid(query) ? GROUP_DONE : GROUP_MALFORMED;
     }
     if (query->step == GROUP_PROBE) {
         return migration_probe(l, query->name, &report->unbound_label);
@@ -165,8 +179,9 @@ void lease_group_query(const struct lease_state *l, uint64_t cell, const struct 
         report.verdict = answer(l, query, &report);
     }
     group_report_encode(&report, w);
-    if (query->step == GROUP_NAMES && report.verdict == GROUP_DONE) {
-        append_names(l, query->names.after, w);
+    if ((query->step == GROUP_NAMES || query->step == GROUP_READ_ACLS) &&
+        report.verdict == GROUP_DONE) {
+        append_page(l, query, w);
     }
     assert(!w->failed);
 }

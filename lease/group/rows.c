@@ -5,7 +5,7 @@
  *
  *     group     u8 membership | u64 cell, last_number, sealed_epoch, seal, nonce, relocations,
  *               relocated, announced_to | u32 freeze_ms | the outgoing and then the incoming
- *               migration, as group_migration_encode() writes them
+ *               migration, as group_migration_encode() writes them | u64 acls_version, unless 0
  *     name      u64 cell | u64 seal | u8 length, name
  *     binding   u64 cell | u64 partner | u64 first, u64 last deferred request
  *     piece     u64 checksum | u32 size | the data
@@ -28,6 +28,9 @@ static void encode_group(const struct group *g, struct writer *w)
     const struct group_migration incoming = migration_view(&g->incoming);
     group_migration_encode(&outgoing, w);
     group_migration_encode(&incoming, w);
+    if (g->acls_version != 0) {
+        write_u64(w, g->acls_version);
+    }
 }
 
 void group_record_encode(const struct record *record, struct writer *w, struct bytes *ret_tail)
@@ -82,6 +85,13 @@ static bool load_migration(struct reader *r, struct migration *ret_migration)
     return row.phase == GROUP_IDLE ? row.pieces == 0 : top_valid(row.name);
 }
 
+static bool load_acls_version(struct reader *r, struct group *g)
+{
+    const bool is_stored = !read_done(r);
+    g->acls_version = is_stored ? read_u64(r) : 0;
+    return is_stored == (g->acls_version != 0) && g->acls_version < LEASE_NUMBER_MAX;
+}
+
 /* Loads `struct group` from its stored form.  Returns NULL if the stored data is invalid.  The
  * struct may then be left half filled, which is harmless because a failed load frees the whole
  * state. */
@@ -101,7 +111,7 @@ static struct record *load_group(struct lease_state *l, struct record_key key, s
     g->freeze_ms = read_u32(r);
     const struct node *file = node_child(l->root, group_file_name());
     const bool valid = load_migration(r, &g->outgoing) && load_migration(r, &g->incoming) &&
-                       read_done(r) &&
+                       load_acls_version(r, g) && read_done(r) &&
                        (membership == GROUP_ALONE ||
                         (file != NULL && group_map_parse(node_content(file), &g->map)));
     g->membership = valid ? (enum group_membership)membership : GROUP_ALONE;

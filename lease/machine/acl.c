@@ -55,6 +55,18 @@ static void set_acls(struct lease_state *l, const struct lease_at *at, struct no
     record_changed(l, &node->record);
 }
 
+void node_set_acl_names(struct lease_state *l, const struct lease_at *at, struct node *node,
+                        const struct bytes names[LEASE_RIGHTS])
+{
+    node_make_permanent(l, node);
+    struct acls *acls = acls_intern(l, names, owner_of(node));
+    if (acls == node->acls) {
+        acls_unref(l, acls); /* The node already has these names. */
+    } else {
+        set_acls(l, at, node, acls);
+    }
+}
+
 enum lease_rc machine_set_acl(struct lease_state *l, const struct lease_at *at,
                               const struct lease_command *c, struct session *session,
                               struct lease_result *ret_result)
@@ -73,13 +85,7 @@ enum lease_rc machine_set_acl(struct lease_state *l, const struct lease_at *at,
     if (!new_acl_names(c, node->acls, names) || !(l->twophase.executing || are_acls(l, c))) {
         return LEASE_NO_ACL;
     }
-    node_make_permanent(l, node);
-    struct acls *acls = acls_intern(l, names, owner_of(node));
-    if (acls == node->acls) {
-        acls_unref(l, acls); /* The node already has these names. */
-    } else {
-        set_acls(l, at, node, acls);
-    }
+    node_set_acl_names(l, at, node, names);
     node_stat(node, &ret_result->stat);
     return LEASE_OK;
 }

@@ -294,6 +294,9 @@ void history_append(struct lease_state *l, const struct lease_at *at, const stru
     }
     if (l->group != NULL) {
         group_path_changed(l, event.path);
+        if (!changes_lock(event.change)) {
+            group_node_changed(l, event.path);
+        }
     }
     event.revision = l->counters.revision;
     event.kind = (enum lease_kind)node->kind;

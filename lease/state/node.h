@@ -131,6 +131,10 @@ void node_make_permanent(struct lease_state *l, struct node *node);
 void node_write(struct lease_state *l, const struct lease_at *at, const struct lease_command *c,
                 struct node *node);
 
+/* Executes a SET_ACL that was checked. */
+void node_set_acl_names(struct lease_state *l, const struct lease_at *at, struct node *node,
+                        const struct bytes names[LEASE_RIGHTS]);
+
 /* Removes a node without claims, openers and children. Appends no event. */
 void node_remove(struct lease_state *l, struct node *node);
 

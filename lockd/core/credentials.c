@@ -14,6 +14,8 @@
  */
 #include "lockd/core/credentials.h"
 
+#include "lockd/core/group.h"
+
 #include "paxos/base/hex.h"
 #include "paxos/base/pure.h"
 
@@ -130,11 +132,13 @@ static void note_changed(struct service *s, struct bytes path)
     all->revoked_count += all->revoked_count <= SERVICE_REVOKED_MAX;
 }
 
-/* May the command change files that its path doesn't name?  A transaction has several paths,
- * and a file that has expired is deleted when it loses its last claim. */
-static bool changes_others(enum lease_command_type type)
+/* May the command change files that its path doesn't name?  A transaction or a copy of the root
+ * cell's ACLs has several paths, and an expired file is deleted when it loses its last claim. */
+static bool changes_others(const struct lease_command *command)
 {
-    return type == LEASE_CMD_TXN || type == LEASE_CMD_NODE_OLD ||
+    const enum lease_command_type type = command->type;
+    return (type == LEASE_CMD_GROUP && order_step(command->order) == GROUP_COPY_ACLS) ||
+           type == LEASE_CMD_TXN || type == LEASE_CMD_NODE_OLD ||
            type == LEASE_CMD_TWOPHASE_START || type == LEASE_CMD_SESSION_CLOSE ||
            type == LEASE_CMD_SESSION_EXPIRE || type == LEASE_CMD_CANCEL ||
            type == LEASE_CMD_TIMEOUT || type == LEASE_CMD_DELAY_OVER;
@@ -162,7 +166,7 @@ static void note_events(struct service *s, uint64_t revision)
 void credentials_applied(struct service *s, const struct lease_command *command,
                          const struct lease_result *result)
 {
-    if (!changes_others(command->type)) {
+    if (!changes_others(command)) {
         if (result->rc == LEASE_OK && !result->created) {
             note_changed(s, command->path);
         }

@@ -6,12 +6,14 @@
  * The mover sends "orders", which go through the log, and "queries", which are linearizable reads.
  * The cell answers both with a report of its state.
  *
- * While disk space or memory is low, the only orders that are refused are EXPECT, PIECE and the
- * SEAL of a joining cell.  FREEZE, SEAL, ASSIGN, OPEN and GIVE_UP invalidate all client caches.
- * The other orders wait for no cache, even at a new master, and may overtake held commands.
+ * While disk space or memory is low, the only orders that are refused are EXPECT, PIECE, the
+ * SEAL of a joining cell, and a COPY_ACLS that only creates nodes.  FREEZE, SEAL, ASSIGN, OPEN and
+ * GIVE_UP invalidate all client caches, and COPY_ACLS invalidates what it changes.  The other
+ * orders wait for no cache, even at a new master, and may overtake held commands.
  */
 #include "lockd/core/group.h"
 
+#include "lease/group/acl_copy.h"
 #include "lockd/core/commands.h"
 #include "lockd/core/credentials.h"
 #include "lockd/core/operators.h"
@@ -21,9 +23,9 @@
 #include "paxos/base/pure.h"
 
 enum {
-    /* Buffer size for an encoded struct group_order that has a name but no data; 128 covers the
-     * fixed fields. */
-    SHORT_ORDER_MAX = 128 + GROUP_TOP_MAX,
+    /* Buffer size for an encoded struct group_order that has a name, and at most a path as its
+     * data; 128 covers the fixed fields. */
+    SHORT_ORDER_MAX = 128 + GROUP_TOP_MAX + LEASE_PATH_MAX,
 };
 
 enum group_step order_step(struct bytes encoded)
@@ -63,8 +65,11 @@ static void request_order(struct service *s, const struct service_request *reque
     uint8_t room[SHORT_ORDER_MAX];
     const bool is_query = request->op == OP_GROUP_QUERY;
     if (!group_order_decode(request->order, &order) || group_is_query(order.step) != is_query ||
-        order.step == GROUP_GIVE_UP) {
+        order.step == GROUP_GIVE_UP ||
+        (order.step == GROUP_READ_ACLS && order.acls.data.size > LEASE_PATH_MAX)) {
         reply_to(s, request, SERVICE_BAD_ORDER);
+    } else if (order.step == GROUP_COPY_ACLS && s->level < PAXOS_LEVEL_ACL_COPIES) {
+        reply_to(s, request, SERVICE_NOT_POSSIBLE)->members_rc = PAXOS_OLD_LEVEL;
     } else if (is_query) {
         read_request(s, s->now_ms, request, encode_short(&order, room));
     } else {
@@ -91,20 +96,24 @@ void orders_request(struct service *s, const struct service_request *request)
     }
 }
 
-/* Returns true if this request from `lockctl group` makes the cell receive a directory or join a
- * group.  A cell that is short of space refuses only these requests, because it must still be able
- * to change its map and to migrate directories away. */
+/* Returns true if this order makes the cell receive a directory, join a group or only add ACL
+ * nodes.  A cell that is short of space refuses only these orders, because it must still be able
+ * to change its map, to migrate directories away, and to revoke rights. */
 bool order_grows(const struct service *s, struct bytes order)
 {
-    const enum group_step step = order_step(order);
+    struct group_order decoded;
+    const enum group_step step = group_order_decode(order, &decoded) ? decoded.step : 0;
     return step == GROUP_EXPECT || step == GROUP_PIECE ||
+           (step == GROUP_COPY_ACLS && lease_acls_only_added(s->state, decoded.acls.data)) ||
            (step == GROUP_SEAL && lease_group_map(s->state) == NULL);
 }
 
 bool order_concerns_caches(struct bytes order)
 {
-    const enum group_step step = order_step(order);
+    struct group_order decoded;
+    const enum group_step step = group_order_decode(order, &decoded) ? decoded.step : 0;
     return step == GROUP_FREEZE || step == GROUP_SEAL || step == GROUP_ASSIGN ||
+           (step == GROUP_COPY_ACLS && decoded.acls.data.size > ACL_CHANGES_HEAD) ||
            step == GROUP_OPEN || step == GROUP_GIVE_UP;
 }
 
