@@ -33,6 +33,7 @@ foreach unit : [
     'queue', 'quota', 'service', 'session', 'session_list', 'twophase', 'twophase_others',
     'storm', 'timers', 'txn', 'watch', 'watch_bounds',
     'watch_fanout', 'watch_model', 'wrapped']],
+  ['lockd/steward', [steward_lib, lease_lib, paxos_lib], ['acl_sync']],
   ['lockd/http', shell_lib, ['host']],
   ['lockd/http', page_samples_lib, ['page']],
   ['lockd/metrics', shell_lib, ['meter', 'text']],
