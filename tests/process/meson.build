@@ -43,7 +43,7 @@ slow_process_tests = [
   'slips', 'overload', 'pause', 'notify', 'top', 'old_copy', 'listings', 'backup_levels',
   'backups', 'setup_drills', 'lockctl_users', 'lockcheck', 'monitoring', 'released_twophase', 'diagnoses',
   'read_replicas', 'publish', 'mixed_group', 'forward', 'forward_identity', 'forward_random',
-  'forwarded_clients',
+  'forwarded_clients', 'steward',
 ]
 process_tests = slow_process_tests + [
   'files', 'sync', 'implicit', 'guides', 'one_address',

@@ -55,7 +55,9 @@ foreach unit : [
    ['application', 'application_long', 'application_txn', 'check', 'check_blind', 'check_scope',
     'check_session', 'check_txn']],
   ['tools', [], ['lockbench', 'stuck']],
-  ['tools', [mover_lib, lease_lib, paxos_lib], ['mover', 'mover_faults', 'mover_twophase']],
+  ['tools', [mover_lib, lease_lib, paxos_lib],
+   ['mover', 'mover_faults', 'mover_finish', 'mover_twophase']],
+  ['lockd/steward', [steward_lib, lease_lib, paxos_lib], ['endpoints']],
 ]
   foreach name : unit[2]
     forks = unit[0] == 'libclient/driver' and name in ['fork', 'group']

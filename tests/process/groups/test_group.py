@@ -197,18 +197,6 @@ def _() -> None:
         assert set(places(group).values()) == {"east", "west"}
 
 
-@case("group show reports a replica that the map lacks, and add updates the map")
-def _() -> None:
-    with Group("east", count=3) as group:
-        group.start()
-        # The map is as if the other replicas had come later.
-        group.ctl("group", "create", "--advertise", group.endpoints.split(",")[0], "prod")
-        advice, = group.json("group", "show")["advice"]
-        assert advice.endswith(f"lockctl group add {group.endpoints}"), advice
-        group.ctl("group", "add", group.endpoints)
-        assert group.json("group", "show")["advice"] == []
-
-
 @case("bad input is refused with its cause, and changes nothing")
 def _() -> None:
     with Group("east", "west") as group:

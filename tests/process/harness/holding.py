@@ -12,13 +12,13 @@ from harness.tap import PATIENCE, wait_for
 
 
 @contextlib.contextmanager
-def lockctl(cell, *arguments, endpoints=None, principal=None):
+def lockctl(cell, *arguments, endpoints=None, principal=None, stderr=subprocess.PIPE):
     """A lockctl that runs beside the test; killed at the end of the `with`."""
     command = ["setpriv", "--pdeathsig", "KILL", str(LOCKCTL), "--endpoints",
                endpoints or cell.endpoints, *(str(argument) for argument in arguments)]
     variables = ENVIRONMENT if principal is None else environment(cell.identity(principal))
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                          stderr=subprocess.PIPE, env=variables) as process:
+                          stderr=stderr, env=variables) as process:
         try:
             yield process
         finally:

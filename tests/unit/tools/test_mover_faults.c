@@ -3,76 +3,9 @@
  * test_mover_faults.c -- movers that die after any order, lose answers or run side by side, and
  * cells that are lost or restored at any point of a move.
  */
-#include "tests/unit/tools/mover_fixture.h"
+#include "tests/unit/tools/mover_stories.h"
 
-enum { NAMES = 10, SEEDS = 60 };
-
-#define FLOOR (UINT64_C(1) << 50)
-
-/* Each story leaves the world ready for its goal. */
-static struct mover_goal create_story(struct world *w)
-{
-    form(w, 0, NAMES);
-    return goal_of(w, MOVER_CREATE, "prod", A);
-}
-
-static struct mover_goal add_story(struct world *w)
-{
-    form(w, 2, NAMES);
-    for (; w->names < NAMES + 3; w->names++) {
-        must(w->cells[C].l, put(name_of(w->names), name_of(w->names)));
-    }
-    return through(B, adding(w, C));
-}
-
-static struct mover_goal remove_story(struct world *w)
-{
-    form(w, 3, NAMES);
-    return through(B, removing(w, A));
-}
-
-static struct mover_goal pin_story(struct world *w)
-{
-    form(w, 3, NAMES);
-    return through(B, goal_of(w, MOVER_PIN, "n0", (owner(w, "n0") + 1) % 3));
-}
-
-/* The root's backup has a name that has left since. */
-static struct mover_goal readmit_story(struct world *w)
-{
-    form(w, 3, NAMES);
-    char name[NAME_SIZE];
-    snprintf(name, sizeof name, "%s", name_of(first_in(w, C)));
-    succeed(w, goal_of(w, MOVER_MOVE, name, A));
-    must(w->cells[A].l, put(name, "stale"));
-    struct lease_state *backup = back_up(w, A);
-    must(w->cells[A].l, put(name, name));
-    succeed(w, rebalancing(w));
-    restore(w, A, backup);
-    open_locks(&w->cells[A]);
-    return through(B, adding(w, A));
-}
-
-static struct mover_goal lost_story(struct world *w)
-{
-    form(w, 3, NAMES);
-    struct mover_goal goal = adding(w, A);
-    goal.has_weight = true;
-    succeed(w, goal);
-    w->cells[A].down = true;
-    goal = through(B, removing(w, A));
-    goal.lost = true;
-    goal.revision_floor = FLOOR;
-    return goal;
-}
-
-static const struct {
-    struct mover_goal (*prepare)(struct world *w);
-    unsigned member, cells;
-} stories[] = {{create_story, A, 1}, {add_story, A, 3},     {remove_story, B, 2},
-               {pin_story, A, 3},    {readmit_story, A, 3}, {lost_story, B, 2}};
-
-enum { STORIES = sizeof stories / sizeof stories[0] };
+enum { SEEDS = 60 };
 
 /* A removal that has ended finds no such cell. */
 static void finish(struct world *w, struct mover_goal goal)

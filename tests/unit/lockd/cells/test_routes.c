@@ -186,8 +186,11 @@ static void send_until_it_works(void)
 static int open_world(void **state)
 {
     (void)state;
-    const struct routes_handler handler = {
-        .map = map_of, .access = access_of, .failed = on_failed};
+    const struct routes_handler handler = {.map = map_of,
+                                           .access = access_of,
+                                           .failed = on_failed,
+                                           .failed_event = "relay.failed",
+                                           .works_event = "relay.works"};
     struct sockaddr_in address = {.sin_family = AF_INET,
                                   .sin_addr = {.s_addr = htonl(INADDR_LOOPBACK)}};
     socklen_t size = sizeof address;

@@ -165,6 +165,25 @@ static void after_a_start_the_master_serves_when_all_have_answered(void **state)
     pair_free(&p);
 }
 
+static void after_a_start_the_master_waits_for_the_acls_but_not_forever(void **state)
+{
+    (void)state;
+    struct pair p = watched_group(1);
+    for (int copied = 0; copied < 2; copied++) {
+        restart(&p);
+        service_set_acls_in_doubt(p.east->replica[0].s, p.east->now_ms, true);
+        west_answers(&p, 0, last_round, map_of_both);
+        assert_holds_back(&p, 0);
+        if (copied) {
+            service_set_acls_in_doubt(p.east->replica[0].s, p.east->now_ms, false);
+        } else {
+            pass(p.east, SERVICE_MAP_READ_MS);
+        }
+        assert_serves(&p, 0);
+    }
+    pair_free(&p);
+}
+
 static void a_silent_cell_delays_the_start_and_costs_no_session(void **state)
 {
     (void)state;
@@ -243,6 +262,7 @@ int main(void)
         cmocka_unit_test(a_cell_that_leaves_in_order_is_not_given_up),
         cmocka_unit_test(no_client_can_send_the_order),
         cmocka_unit_test(after_a_start_the_master_serves_when_all_have_answered),
+        cmocka_unit_test(after_a_start_the_master_waits_for_the_acls_but_not_forever),
         cmocka_unit_test(a_silent_cell_delays_the_start_and_costs_no_session),
         cmocka_unit_test(after_a_long_pause_only_new_answers_count),
         cmocka_unit_test(a_fail_over_does_not_wait),
