@@ -29,8 +29,8 @@ mover_lib = static_library('mover',
 
 # A master's routine work for its group.  It is pure too.
 steward_lib = static_library('steward',
-  'steward/acl_diff.c', 'steward/acl_sync.c',
-  'steward/endpoints.c', 'steward/finish.c', 'steward/stalls.c', 'steward/steward.c',
+  'steward/acl_diff.c', 'steward/acl_sync.c', 'steward/acls.c', 'steward/endpoints.c',
+  'steward/finish.c', 'steward/stalls.c', 'steward/steward.c',
   include_directories: root, link_with: [mover_lib, service_lib])
 
 # What is on disk, and the thread that writes it.

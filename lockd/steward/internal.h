@@ -60,7 +60,7 @@ struct term {
 
     struct acl_sync *acls; /* NULL until the first pass. */
     struct call acls_call;
-    bool acls_in_pass;
+    bool acls_in_pass, acls_were_equal;
     uint64_t acls_at_ms; /* When the pass continues, or the next begins. */
 };
 
@@ -110,5 +110,10 @@ bool finish_may_be_left_behind(const struct steward *s);
 
 /* Ends the change in this cell if `text`, the map in force in another cell, proves that. */
 void finish_take_map(struct steward *s, struct bytes text);
+
+/* ------------------------------------------------------------------- acls.c */
+
+void acls_run(struct steward *s);
+uint64_t acls_wake_ms(const struct steward *s);
 
 #endif

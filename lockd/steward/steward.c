@@ -6,6 +6,7 @@
 #include "lockd/steward/internal.h"
 
 #include "lockd/mover/mover.h"
+#include "lockd/steward/acl_sync.h"
 #include "paxos/base/min_max.h"
 
 #include <stdlib.h>
@@ -110,6 +111,7 @@ static uint64_t deadline_ms(const struct call *call)
 static void end_term(struct steward *s)
 {
     mover_destroy(s->term.mover);
+    acl_sync_destroy(s->term.acls);
     s->term = (struct term){.epoch = 0};
 }
 
@@ -162,6 +164,7 @@ void steward_run(struct steward *s, uint64_t now_ms, uint64_t wall_ms)
         expire(s, &s->term.mover_call);
         expire(s, &s->term.acls_call);
         finish_run(s);
+        acls_run(s);
     }
 }
 
@@ -172,7 +175,7 @@ uint64_t steward_wake_ms(const struct steward *s)
         return s->tick_ms;
     }
     const uint64_t calls_ms = min_of(deadline_ms(&t->mover_call), deadline_ms(&t->acls_call));
-    return min_of(min_of(s->tick_ms, calls_ms), finish_wake_ms(s));
+    return min_of(min_of(s->tick_ms, calls_ms), min_of(finish_wake_ms(s), acls_wake_ms(s)));
 }
 
 bool steward_is_active(const struct steward *s)

@@ -150,8 +150,8 @@ def _() -> None:
                  lambda: "steward.stopped" in group.root.replicas[0].log(), 30)
         fails(UNAVAILABLE, group.lockctl("--timeout", "1s", "mkdir", name), "is being changed")
         ok(group.root.lockctl("--credential", admin, "group", "move"))
-        group.ctl("mkdir", "db")
-        assert group.owner("db") is group["west"]
+        group.ctl("mkdir", name)
+        assert "pin west db" in group.ctl("get", ".group")
 
 
 main()
