@@ -46,7 +46,9 @@ static void on_client_request(void *context, uint64_t now_ms, uint64_t client,
         return;
     }
     const char *principal = replica != NULL ? replica : clients_principal(l->clients, client);
-    audit_request(l->audit, client, tag, principal, request);
+    if (replica == NULL || request->method == OP_GROUP_ORDER) { /* It queries every second. */
+        audit_request(l->audit, client, tag, principal, request);
+    }
     if (replica == NULL && !loop_admit(l, now_ms, client, tag, principal, request)) {
         return;
     }

@@ -6,7 +6,9 @@ from __future__ import annotations
 
 import contextlib
 import fcntl
+import json
 import os
+import pathlib
 import select
 from collections.abc import Callable
 
@@ -30,21 +32,24 @@ def report_of(cell: Cell) -> Report:
 def interrupt(group: Group, seen: Callable[[Reports], bool], *words: str) -> None:
     """Runs `lockctl group` one order at a time, and kills it once the reports are as wanted.
 
-    lockctl prints a line after each order, in several writes.  Its pipe holds only one write, so
-    lockctl blocks in each line until the test has read that line."""
+    lockctl prints a line after each order.  Its pipe holds only one line, so it then blocks."""
     read_end, write_end = os.pipe2(os.O_DIRECT | os.O_CLOEXEC)
     fcntl.fcntl(write_end, fcntl.F_SETPIPE_SZ, 1)
     with contextlib.ExitStack() as stack:
         stack.callback(os.close, read_end)
         clients = {name: stack.enter_context(administrator(cell))
                    for name, cell in group.cells.items()}
-        stack.enter_context(
+        mover = stack.enter_context(
             lockctl(group.root, "--verbose", "group", *words, principal=ADMIN, stderr=write_end))
         os.close(write_end)
-        while select.select([read_end], [], []) and not seen(
-                {name: look(client) for name, client in clients.items()}):
-            while not (written := os.read(read_end, 4096)).endswith(b"\n"):
-                assert written, "lockctl has ended"
+        call = pathlib.Path(f"/proc/{mover.pid}/syscall")
+        while True:
+            wait_for("lockctl to block on descriptor 2",
+                     lambda: call.read_text().split()[1:2] == ["0x2"], 20, every=0.002)
+            if seen({name: look(client) for name, client in clients.items()}):
+                return
+            os.read(read_end, 4096)
+            select.select([read_end], [], [])
 
 
 def wait_finished(*cells: Cell) -> None:
@@ -74,6 +79,12 @@ def _() -> None:
         interrupt(group, lambda r: r["east"].outgoing == COMMITTED, "move", "web", "west")
         wait_finished(east, west)
         assert group.owner("web") is west and group.ctl("get", "web") == "80"
+
+        lines = [json.loads(line) for cell in (east, west)
+                 for line in cell.replicas[0].audit_path.read_text().split("\n")[:-1]]
+        methods = {line["method"] for line in lines
+                   if line.get("principal", "").startswith("lockd://")}
+        assert "group.order" in methods and "group.query" not in methods, methods
 
 
 @case("a cell that dies while joining is left out, and is a plain cell when it returns",

@@ -36,6 +36,7 @@
  *     calls        each call ends in time, and with an outcome that is possible
  *     liveness     after the faults a mover finishes, each name is in its default cell, and
  *                  no claim, session or migration is left behind
+ *                  (stewards alone leave no cell sealed and no migration unfinished)
  *     digest       replicas have equal states at equal slots
  *
  * A cross-cell transaction takes effect when its coordinator applies the decision.  A lost cell
