@@ -314,6 +314,9 @@ void movers_move(struct group *g, const char *top, const struct cell *to);
  * one. */
 void movers_repair(struct group *g);
 
+/* Runs a mover that dies in the middle of a migration or map change, unless it ends first. */
+void movers_abandon(struct group *g);
+
 const char *movers_running(struct group *g);
 /* If there are several operators, makes the last one start a command immediately. */
 void movers_start_rival(struct group *g);

@@ -35,6 +35,9 @@ struct mover_process {
     struct cell *copy_from, *copy_to;
     uint32_t copy_steps; /* The remaining steps of copying the ACLs. */
     uint64_t stopped_until_us;
+    /* If `fatal_count` isn't 0, the process dies when it has sent that many `fatal_step`s. */
+    enum group_step fatal_step;
+    uint32_t fatal_count;
     enum mover_outcome outcome; /* The outcome of the last mover. */
     char text[400];
 };
@@ -212,6 +215,7 @@ static void end(struct group *g, struct mover_process *p)
     mover_destroy(p->mover);
     p->mover = NULL;
     p->stopped_until_us = 0;
+    p->fatal_count = 0;
 }
 
 static void finish(struct group *g, uint32_t who, const struct mover_action *action)
@@ -256,6 +260,11 @@ static void proceed(struct group *g, uint32_t who)
         switch (action->kind) {
         case MOVER_SEND:
             send_order(g, who, action);
+            if (p->fatal_count > 0 && action->order.step == p->fatal_step &&
+                --p->fatal_count == 0) {
+                world_trace(&g->world, WORLD_MOVER + who, "down", "killed");
+                end(g, p);
+            }
             return;
         case MOVER_WAIT:
             world_at(&g->world, action->until_ms * WORLD_MS,
@@ -439,6 +448,19 @@ static void on_operate(struct world *w, const struct event *event)
     if (event->b == 0) {
         group_after(g, draw_below(g, g->plan.operate_us_max * (1 + 4 * event->a)), *event);
     }
+}
+
+void movers_abandon(struct group *g)
+{
+    static const enum group_step steps[] = {GROUP_SEAL, GROUP_OPEN, GROUP_OPEN, GROUP_FULL,
+                                            GROUP_GIVE, GROUP_TAKE};
+    struct mover_process *p = &g->movers->all[0];
+    p->fatal_step = steps[draw_below(g, sizeof steps / sizeof *steps)];
+    const bool changes_map = p->fatal_step <= GROUP_OPEN;
+    p->fatal_count = changes_map ? (uint32_t)draw_between(g, 1, 2 * g->plan.cells - 1) : 1;
+    launch(g, /* who= */ 0,
+           changes_map ? goal_of(g, MOVER_REMOVE, cells_any_member(g)) : any_goal(g));
+    group_run_until(g, movers_running, GOAL_WITHIN_S);
 }
 
 void movers_start_rival(struct group *g)

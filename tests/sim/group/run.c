@@ -20,6 +20,7 @@ enum {
     WITHIN_S = 120,
     STEWARDS_PERCENT = 70,
     STEWARDS_WITHIN_S = 40, /* Covers the longest patience of a steward. */
+    ABANDONED_WITHIN_S = 10,
     STORM_DELAYS_MAX = 300, /* The longest duration of a storm, in network delays. */
 };
 
@@ -174,6 +175,11 @@ static void recover(struct group *g)
     group_run_until(g, movers_running, WITHIN_S);
     group_run_until(g, stewards_unfinished, STEWARDS_WITHIN_S);
     movers_repair(g);
+    if (g->plan.stewards && !calm) {
+        movers_abandon(g);
+        group_run_for(g, WORLD_SECOND); /* Its last order is still on its way. */
+        group_run_until(g, stewards_unfinished, ABANDONED_WITHIN_S);
+    }
     movers_run_goal(g, MOVER_REBALANCE, /* cell= */ NULL);
     group_run_for(g, calm ? 0 : RECONNECTED_S * WORLD_SECOND);
     g->settled = g->repaired = true;
