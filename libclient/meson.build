@@ -13,6 +13,7 @@ wire_lib = static_library('wire', wire_sources, include_directories: root, depen
 
 # What a cell's status means, in words; the daemon and the tools use it, too.
 health_lib = static_library('health',
+  'shared/health/group.c', 'shared/health/member.c',
   'shared/health/health.c', 'shared/health/no_master.c', 'shared/health/replica.c',
   include_directories: root, link_with: wire_lib, pic: true, gnu_symbol_visibility: 'hidden')
 

@@ -85,6 +85,17 @@ struct wire_member {
     WIRE_MEMBERS(WIRE_MEMBER_ENTRIES)
 };
 
+#define WIRE_GROUP_LINK_ENTRIES(FIELD, OBJECT, LIST) \
+    FIELD(TEXT, cell, "cell", REQUIRED, "The other cell's name.") \
+    FIELD(TEXT, state, "state", REQUIRED, \
+          "One of up, silent (the cell doesn't answer) and refused (an operator must act).") \
+    FIELD(TEXT, reason, "reason", OPTIONAL, "Why the link isn't up, and what to do about it.")
+
+/* A master's connection to another cell of its group. */
+struct wire_group_link {
+    WIRE_MEMBERS(WIRE_GROUP_LINK_ENTRIES)
+};
+
 #define WIRE_STATUS_ENTRIES(FIELD, OBJECT, LIST) \
     FIELD(TEXT, version, "version", REQUIRED, "The version of the replica's lockd.") \
     FIELD(TEXT, cell, "cell", REQUIRED, "The cell's name.") \
@@ -93,12 +104,24 @@ struct wire_member {
     FIELD(NUMBER, group_epoch, "group_epoch", LENIENT, "The epoch of the group's map.", \
           WIRE_WITH(group.size)) \
     FIELD(BOOL, group_sealed, "group_sealed", OPTIONAL, "The group's map is being changed.") \
+    FIELD(NUMBER, group_sealed_ms, "group_sealed_ms", OPTIONAL, \
+          "How long the map has been changing, at most since this replica's start.") \
     FIELD(BOOL, group_restored, "group_restored", OPTIONAL, \
           "The cell was restored, and serves no name until the group adds it again.") \
     FIELD(BOOL, group_removed, "group_removed", OPTIONAL, \
           "The cell has left its group, and only redirects clients.") \
     FIELD(BOOL, group_given_up, "group_given_up", OPTIONAL, \
           "The group has removed the cell as lost, so it only redirects clients.") \
+    FIELD(TEXT, group_move, "group_move", OPTIONAL, \
+          "The phase of this cell's oldest unfinished move: announced, frozen or given at its " \
+          "source, receiving or received at its destination.") \
+    FIELD(NUMBER, group_move_ms, "group_move_ms", LENIENT, \
+          "How long that move has been in its phase, at most since this replica's start.", \
+          WIRE_WITH(group_move.size)) \
+    FIELD(TEXT, group_move_cell, "group_move_cell", OPTIONAL, \
+          "The other cell of that move, if the map lists it.") \
+    LIST(wire_group_link, group_links, "group_links", OPTIONAL, \
+         "From the master: its links to the other cells of the group.") \
     FIELD(NUMBER, replica, "replica", REQUIRED, "The id of the answering replica.") \
     FIELD(NUMBER, via, "via", OPTIONAL, "The replica that forwards this connection, if any.") \
     FIELD(TEXT, role, "role", REQUIRED, "One of master, follower, candidate and forming.") \

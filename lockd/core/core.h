@@ -98,6 +98,7 @@ struct service {
     struct commands *commands;
     struct credentials *credentials;
     struct group_names *group;
+    struct group_status *group_status;
     struct orders *orders;
     struct map_check *map_check;
     struct locks *locks;

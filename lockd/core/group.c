@@ -14,6 +14,7 @@
  */
 #include "lockd/core/group.h"
 
+#include "lockd/core/group_status.h"
 #include "lockd/core/txn.h"
 
 #include "paxos/base/pure.h"
@@ -96,6 +97,7 @@ void group_refresh(struct service *s)
     s->group->next_count = 0;
     if (s->in_group) {
         update_from_report(s);
+        group_status_update(s);
     }
 }
 
@@ -220,9 +222,11 @@ enum lease_rc group_direct_root_list(struct service *s, struct service_reply *re
 void group_init(struct service *s)
 {
     s->group = module_new(s, sizeof *s->group);
+    group_status_init(s);
 }
 
 void group_destroy(struct service *s)
 {
+    group_status_free(s);
     module_free(s, s->group, sizeof *s->group);
 }

@@ -6,6 +6,7 @@
 #include "lockd/core/reports.h"
 
 #include "lockd/core/cache/caches.h"
+#include "lockd/core/group_status.h"
 #include "lockd/core/locks.h"
 #include "lockd/core/map_check.h"
 #include "lockd/core/members.h"
@@ -77,24 +78,6 @@ static void report_replication(const struct service *s, struct service_status *s
     r->survives = members_survives(s, status->now_ms, paxos);
 }
 
-static void report_group(const struct service *s, struct wire_status *r)
-{
-    const struct lease_twophase_counts twophase = lease_twophase_counts(s->state);
-    struct lease_reservation oldest;
-    r->group = service_wire_text(bytes_of(s->group_name, strlen(s->group_name)));
-    r->group_epoch = s->group_epoch;
-    r->group_sealed = s->sealed;
-    r->group_restored = s->group_membership == GROUP_RESTORED;
-    r->group_removed = s->group_membership == GROUP_FORMER;
-    r->group_given_up = s->group_given_up;
-    r->reservations = twophase.reservations;
-    r->decisions = twophase.decisions;
-    if (lease_reservation_next(s->state, /* after= */ 0, &oldest)) {
-        r->reserved_ms = report_elapsed_ms(oldest.wall_ms, s->wall_ms);
-        r->reserved_home = service_wire_text(oldest.coordinator);
-    }
-}
-
 void service_status(const struct service *s, uint64_t now_ms, struct service_status *ret_status)
 {
     now_ms = now_ms > s->now_ms ? now_ms : s->now_ms;
@@ -113,5 +96,5 @@ void service_status(const struct service *s, uint64_t now_ms, struct service_sta
         ret_status->paxos.serving && !s->awaits_lists && !map_check_holds_back(s);
     report_state(s, ret_status);
     report_replication(s, ret_status);
-    report_group(s, &ret_status->report);
+    group_status_report(s, now_ms, &ret_status->report);
 }

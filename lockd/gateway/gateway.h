@@ -27,6 +27,10 @@ struct gateway_config {
     /* See `backup_ms_ago` in struct wire_status.  May be NULL itself. */
     uint64_t (*backup_ms_ago)(void *context);
 
+    /* Fills in the master's links to other cells, at most GROUP_CELLS_MAX, and returns their
+     * number.  May be NULL itself. */
+    uint32_t (*group_links)(void *context, struct wire_group_link *ret_links);
+
     /* Returns the totals of an overview.  May be NULL itself. */
     struct wire_totals (*totals)(void *context);
     void *context;

@@ -130,6 +130,10 @@ void gateway_put_status(struct gateway *g, const struct service_status *status,
     r->members_count = paxos->members->count;
     r->warnings = g->warnings;
     r->warnings_count = put_warnings(g);
+    if (r->serving && g->config.group_links != NULL) {
+        r->group_links = g->group_links;
+        r->group_links_count = g->config.group_links(g->config.context, g->group_links);
+    }
     out->status = r;
 }
 

@@ -96,6 +96,7 @@ static void put_metrics(const struct loop *l, bool openmetrics, struct wire_buff
 {
     struct service_status status;
     service_status(l->service, clock_boottime_ms(), &status);
+    struct wire_group_link group_links[GROUP_CELLS_MAX];
     struct metrics_sources sources = {
         .config = l->config,
         .service = l->service,
@@ -108,6 +109,8 @@ static void put_metrics(const struct loop *l, bool openmetrics, struct wire_buff
         .last_backup_wall_ms = last_backup_ms(l->last_backup, clock_wall_ms()),
         .connections_max = clients_max(l->clients),
         .links = clients_links(l->clients),
+        .group_links = group_links,
+        .group_links_count = loop_list_group_links(l, group_links),
         .in_contact = is_in_contact(&status),
         .port_certificates = l->files->ports,
         .peer_certificates = l->files->peers,

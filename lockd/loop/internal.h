@@ -222,6 +222,9 @@ void loop_read_maps(struct loop *l, uint32_t round);
 /* Describes this master's link number `at` to another cell of its group; see routes_link(). */
 bool loop_group_link(const struct loop *l, uint32_t at, struct route_link *ret_link);
 
+/* Fills in all those links, at most GROUP_CELLS_MAX, and returns their number (link_status.c). */
+uint32_t loop_list_group_links(const struct loop *l, struct wire_group_link *ret_links);
+
 /* Takes and answers a group.relay.  The limits of principals don't apply. */
 void loop_take_relay(struct loop *l, uint64_t now_ms, uint64_t client, uint64_t tag,
                      const struct wire_request *request);

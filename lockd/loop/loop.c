@@ -160,6 +160,11 @@ static const char *warning(void *context, uint32_t at)
     return loop_warning(context, at);
 }
 
+static uint32_t group_links(void *context, struct wire_group_link *ret_links)
+{
+    return loop_list_group_links(context, ret_links);
+}
+
 static uint64_t backup_ms_ago(void *context)
 {
     const struct loop *l = context;
@@ -460,6 +465,7 @@ static bool open_clients(struct loop *l, char ret_error[CONFIG_ERROR_MAX])
                                            .client_address = client_address,
                                            .warning = warning,
                                            .backup_ms_ago = backup_ms_ago,
+                                           .group_links = group_links,
                                            .totals = totals,
                                            .context = l};
     l->last_backup = last_backup_open(l->config->data_dir);

@@ -121,20 +121,69 @@ static void put_cell(struct scrape *s)
               s->is_master ? 0 : (double)s->status->report.age_ms / 1000,
               "This replica has everything that was acknowledged this long ago.");
     }
-    gauge(s, "lockd_group_epoch", (double)s->status->report.group_epoch,
-          "Number of the group's map that is in force in this cell; 0: it is in no group.");
-    gauge(s, "lockd_group_sealed", s->status->report.group_sealed,
-          "1 while the group's map is being changed, and no top-level name can be created.");
-    gauge(s, "lockd_group_restored", s->status->report.group_restored,
-          "1 while a restored cell serves no name, because its group has not added it again.");
-    gauge(s, "lockd_reservations", (double)s->status->report.reservations,
-          "Cross-cell transactions that have reserved names in this cell.");
-    gauge(s, "lockd_reservation_oldest_seconds", (double)s->status->report.reserved_ms / 1000,
-          "How long the oldest cross-cell transaction has waited for its decision.");
-    gauge(s, "lockd_decisions", (double)s->status->report.decisions,
-          "Transactions that this cell has committed, and other cells have yet to confirm.");
     put_members(s);
     put_peers(s);
+}
+
+/* -------------------------------------------------------------------- group */
+
+enum { LABEL_MAX = 2 * GROUP_NAME_MAX + 1 };
+
+/* The name of a group or a cell is printable ASCII, but may contain quotes and backslashes. */
+static const char *escape_name(struct wire_text name, char ret_label[LABEL_MAX])
+{
+    char *at = ret_label;
+    for (size_t i = 0; i < name.size && i < GROUP_NAME_MAX; i++) {
+        if (name.data[i] == '"' || name.data[i] == '\\') {
+            *at++ = '\\';
+        }
+        *at++ = name.data[i];
+    }
+    *at = '\0';
+    return ret_label;
+}
+
+static void put_group_links(struct scrape *s)
+{
+    char label[LABEL_MAX];
+    if (!s->is_master || s->from->group_links_count == 0) {
+        return;
+    }
+    metrics_family(&s->text, METRICS_GAUGE, "lockd_group_link_up",
+                   "1 if the master's link to another cell of its group works.");
+    for (uint32_t i = 0; i < s->from->group_links_count; i++) {
+        const struct wire_group_link *link = &s->from->group_links[i];
+        metrics_value(&s->text, link->reason.size == 0, "other_cell=\"%s\"",
+                      escape_name(link->cell, label));
+    }
+}
+
+static void put_group(struct scrape *s)
+{
+    const struct wire_status *r = &s->status->report;
+    char label[LABEL_MAX];
+    if (r->group.size > 0 && !r->group_removed && !r->group_given_up && !r->group_restored) {
+        metrics_family(&s->text, METRICS_GAUGE, "lockd_group_info",
+                       "The group of which this cell is a member.");
+        metrics_value(&s->text, 1, "group=\"%s\"", escape_name(r->group, label));
+    }
+    gauge(s, "lockd_group_epoch", (double)r->group_epoch,
+          "Number of the group's map that is in force in this cell; 0: it is in no group.");
+    gauge(s, "lockd_group_sealed", r->group_sealed,
+          "1 while the group's map is being changed, and no top-level name can be created.");
+    gauge(s, "lockd_group_restored", r->group_restored,
+          "1 while a restored cell serves no name, because its group has not added it again.");
+    gauge(s, "lockd_group_given_up", r->group_given_up,
+          "1 if the group has removed this cell as lost, so that it only redirects clients.");
+    gauge(s, "lockd_group_move_oldest_seconds", (double)r->group_move_ms / 1000,
+          "How long the oldest unfinished move from or to this cell has made no progress.");
+    gauge(s, "lockd_reservations", (double)r->reservations,
+          "Cross-cell transactions that have reserved names in this cell.");
+    gauge(s, "lockd_reservation_oldest_seconds", (double)r->reserved_ms / 1000,
+          "How long the oldest cross-cell transaction has waited for its decision.");
+    gauge(s, "lockd_decisions", (double)r->decisions,
+          "Transactions that this cell has committed, and other cells have yet to confirm.");
+    put_group_links(s);
 }
 
 /* ------------------------------------------------------------------ clients */
@@ -377,6 +426,7 @@ void metrics_print(const struct metrics_sources *sources, bool openmetrics,
                        .status = sources->status,
                        .is_master = sources->status->paxos.serving};
     put_cell(&s);
+    put_group(&s);
     put_clients(&s);
     put_locks(&s);
     put_space(&s);

@@ -28,6 +28,8 @@ struct metrics_sources {
     uint32_t connections_max;
     uint32_t links; /* To the master, for forwarded clients. */
     uint32_t warnings_count;
+    const struct wire_group_link *group_links; /* To the other cells. */
+    uint32_t group_links_count;
     bool in_contact; /* This replica is the master, or has heard from the master lately. */
 
     /* The certificates of each port for clients, of the port for peers, and for connections to

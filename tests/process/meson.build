@@ -44,6 +44,7 @@ slow_process_tests = [
   'backups', 'setup_drills', 'lockctl_users', 'lockcheck', 'monitoring', 'released_twophase', 'diagnoses',
   'read_replicas', 'publish', 'mixed_group', 'forward', 'forward_identity', 'forward_random',
   'forwarded_clients', 'steward',
+  'group_health',
 ]
 process_tests = slow_process_tests + [
   'files', 'sync', 'implicit', 'guides', 'one_address',

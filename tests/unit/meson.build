@@ -41,7 +41,7 @@ foreach unit : [
   ['libclient/shared/wire', wire_lib,
    ['json', 'locks', 'plain', 'reads', 'reply', 'tables', 'text', 'trip', 'trip_reply', 'txn',
     'watch', 'wire']],
-  ['libclient/shared/health', health_lib, ['health']],
+  ['libclient/shared/health', health_lib, ['group', 'health']],
   ['libclient/engine', engine_libs,
    ['cache', 'cache_model', 'deletion', 'engine', 'handle', 'level', 'link', 'lock', 'model',
     'forwarding', 'nearby', 'pause', 'raw', 'request_copy', 'session', 'txn', 'watch', 'watch_model']],

@@ -196,6 +196,9 @@ TABLE = (
      ["tools/lockctl/*", "libclient/shared/wire/wire.h", "libclient/shared/health/health.h",
       "libclient/driver/raw.h", "libclient/engine/address.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h", "pthread.h"} | SOCKETS)),
+    ("tools/lockctl/client/survey*",  # It asks each cell of a group on a thread.
+     ["tools/lockctl/*", "lease/api/*", "libclient/shared/health/group.h"],
+     Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h"} | SOCKETS)),
     # They show the replies, which a thread awaits.
     ("tools/lockctl/commands/top/*",
      ["tools/lockctl/*", "libclient/shared/wire/wire.h", "libclient/shared/health/health.h"],

@@ -19,7 +19,7 @@
 void health_begin(struct health *h, enum health_verdict verdict, const char *format, ...)
 {
     h->verdict = verdict;
-    h->count = 0;
+    h->count = h->group_count = 0;
     h->failed = false;
     va_list arguments;
     va_start(arguments, format);
@@ -47,6 +47,7 @@ void health_add(struct health *h, uint64_t replica, const char *format, ...)
     }
     struct health_finding *finding = &h->findings[h->count++];
     finding->replica = replica;
+    finding->cell = 0;
     finding->command = 0;
     va_list arguments;
     va_start(arguments, format);
@@ -54,8 +55,7 @@ void health_add(struct health *h, uint64_t replica, const char *format, ...)
     va_end(arguments);
 }
 
-/* Records that the last finding ends with a command, which follows the text `before`. */
-static void note_command(struct health *h, const char *before)
+void health_note_command(struct health *h, const char *before)
 {
     struct health_finding *finding = h->count > 0 ? &h->findings[h->count - 1] : NULL;
     const char *found = finding != NULL ? strstr(finding->text, before) : NULL;
@@ -67,7 +67,7 @@ static void note_command(struct health *h, const char *before)
 void health_add_command(struct health *h, const char *text, const char *command)
 {
     health_add(h, /* replica= */ 0, "%s%s", text, command);
-    note_command(h, text);
+    health_note_command(h, text);
 }
 
 void health_free(struct health *h)
@@ -138,7 +138,7 @@ static void add_contact(struct health *h, const struct wire_member *m, bool answ
         health_add(h, m->id,
                    "at %.*s is a read replica, and has no contact with the master" REPAIR REPLACE,
                    health_width(m->peer), m->peer.data, m->id);
-        note_command(h, REPAIR);
+        health_note_command(h, REPAIR);
         return;
     }
     if (!m->heard && m->learner) {
@@ -158,12 +158,7 @@ static void add_contact(struct health *h, const struct wire_member *m, bool answ
                    health_width(m->peer), m->peer.data, m->read_replica ? ", a read replica," : "",
                    (double)m->heard_ms_ago / 1000, m->id);
     }
-    note_command(h, REPAIR);
-}
-
-static bool same_text(struct wire_text a, struct wire_text b)
-{
-    return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
+    health_note_command(h, REPAIR);
 }
 
 /* Whether the member `m` of the master's cell is among the replicas that have answered. */
@@ -173,7 +168,7 @@ static bool has_answered(const struct wire_status *master, const struct wire_mem
     for (size_t i = 0; i < count; i++) {
         const struct wire_status *status = answers[i].status;
         if (status != NULL && status->replica == m->id &&
-            same_text(status->cell_id, master->cell_id)) {
+            health_same_text(status->cell_id, master->cell_id)) {
             return true;
         }
     }
@@ -287,57 +282,6 @@ static void add_cell(struct health *h, const struct wire_status *master,
     }
 }
 
-/* Adds a finding if the cell's group needs an action from the operator. */
-static void add_group(struct health *h, const struct wire_status *master)
-{
-    if (master->group_restored) {
-        health_add_command(h,
-                           "the cell was restored, and serves no name until its group adds it "
-                           "again: ",
-                           "lockctl group add ENDPOINTS");
-    } else if (master->group_given_up) {
-        health_add(h, 0,
-                   "the group %.*s has given this cell up as lost: stop it; to get its data "
-                   "back, first take a backup, and then restore that and add it to the group",
-                   health_width(master->group), master->group.data);
-    } else if (master->group_sealed) {
-        health_add_command(h,
-                           "the group's map is being changed, so top-level names can't be "
-                           "created; if that lasts, finish the change: ",
-                           "lockctl group move");
-    } else if (master->group_removed) {
-        health_add(h, 0,
-                   "the cell was removed from the group %.*s, and only forwards clients: stop "
-                   "it when all have the endpoints of another cell",
-                   health_width(master->group), master->group.data);
-    }
-}
-
-/* Adds a finding if a cross-cell transaction has reserved names for too long.  That doesn't
- * make the cell weak: it survives as many failures as before. */
-static void add_reservation(struct health *h, const struct wire_status *master)
-{
-    static const char next_step[] =
-        "start that cell, or let the two masters reach each other: ";
-    if (master->reservations == 0 || master->reserved_ms < RESERVED_MS) {
-        return;
-    }
-    const double seconds = (double)master->reserved_ms / 1000;
-    if (same_text(master->reserved_home, master->cell)) {
-        health_add(h, 0,
-                   "a cross-cell transaction has reserved names for %.1f s, and this cell "
-                   "has not logged its decision yet: check its disks and its log",
-                   seconds);
-        return;
-    }
-    health_add(h, 0,
-               "a cross-cell transaction has reserved names for %.1f s, and waits for the "
-               "cell %.*s; %slockctl group show",
-               seconds, health_width(master->reserved_home), master->reserved_home.data,
-               next_step);
-    note_command(h, next_step);
-}
-
 void health_judge_cell(struct health *h, const struct wire_status *master,
                        const struct health_answer *answers, size_t count)
 {
@@ -370,12 +314,15 @@ void health_judge_cell(struct health *h, const struct wire_status *master,
                  closed, refuses_growth ? "writes that need space are refused; " : "", voters,
                  voters == 1 ? "" : "s", master->survives, master->survives == 1 ? "" : "s",
                  allowed, besides);
-    add_group(h, master);
-    add_reservation(h, master);
+    health_add_member(h, master);
+    h->group_count = h->count;
     add_cell(h, master, answers, count);
     for (size_t i = 0; i < count; i++) {
         const struct health_answer *answer = &answers[i];
         if (answer->status != NULL && answer->foreign) {
+            if (master->group.size > 0 && health_same_text(answer->status->group, master->group)) {
+                continue; /* Clients of a group should have the endpoints of several cells. */
+            }
             health_add(h, 0,
                        "%s belongs to another cell, %.*s: clients given both may use either",
                        answer->endpoint, health_width(answer->status->cell),

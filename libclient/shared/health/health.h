@@ -19,7 +19,11 @@
 
 #include "libclient/shared/wire/wire.h"
 
-enum { HEALTH_TEXT_MAX = 1024 /* Bytes of a summary or a finding, with its NUL. */ };
+enum {
+    HEALTH_TEXT_MAX = 1024, /* Bytes of a summary or a finding, with its NUL. */
+    /* A step in a group that has taken less time is in progress, and not a problem. */
+    HEALTH_SETTLE_MS = 5000,
+};
 
 /* The first three verdicts are about the cell.  The others are about a replica or a client that
  * can't tell the cell's health. */
@@ -38,6 +42,7 @@ enum health_verdict {
 /* A problem, or a step that is under way. */
 struct health_finding {
     uint64_t replica; /* `text` continues "replica N"; 0: it is a sentence about the cell. */
+    uint32_t cell;    /* In a group's verdict: the index of the cell that it is about. */
     /* The offset in `text` of a command that helps, which extends to the end; 0: none. */
     size_t command;
     char text[HEALTH_TEXT_MAX];
@@ -50,6 +55,7 @@ struct health {
     char summary[HEALTH_TEXT_MAX];
     struct health_finding *findings; /* malloc'ed. */
     uint32_t count, capacity;
+    uint32_t group_count; /* In a cell's verdict: the first findings, which concern its group. */
     bool failed; /* Findings are missing, because an allocation failed. */
 };
 

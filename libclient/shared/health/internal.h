@@ -7,7 +7,9 @@
 
 #include "libclient/shared/health/health.h"
 
-/* Thresholds for findings.  None of them affects the verdict. */
+#include <string.h>
+
+/* Thresholds for findings.  None of them affects the verdict of a cell. */
 enum {
     SILENT_MS = 3000,     /* Members send several messages a second. */
     NOT_COUNTED_MS = 500, /* The default master lease: `survives` leaves out members that have
@@ -16,6 +18,8 @@ enum {
     DISK_MS = 500,
     /* A coordinator gives up after 2 s, and a fail-over takes about one more. */
     RESERVED_MS = 5000,
+    /* An announced move waits for the next KeepAlive of each holder. */
+    ANNOUNCED_MS = 30000,
 };
 
 /* Starts a result: sets the verdict and the summary, and clears the findings. */
@@ -28,6 +32,20 @@ __attribute__((format(printf, 3, 4))) void health_add(struct health *h, uint64_t
 
 /* Adds a finding about the cell that ends with a command. */
 void health_add_command(struct health *h, const char *text, const char *command);
+
+/* Records that the last finding ends with a command, which follows the text `before`. */
+void health_note_command(struct health *h, const char *before);
+
+/* member.c: health_add_member() adds all findings about the cell's part in its group, and each
+ * of the others one kind.  A result tells whether there was such a finding. */
+void health_add_member(struct health *h, const struct wire_status *master);
+bool health_add_membership(struct health *h, const struct wire_status *master);
+void health_add_seal(struct health *h);
+bool health_add_move(struct health *h, const struct wire_status *master);
+bool health_add_reservation(struct health *h, const struct wire_status *master);
+void health_add_link(struct health *h, const struct wire_status *master,
+                     const struct wire_group_link *link);
+void health_add_unlinked(struct health *h);
 
 /* health_add_progress() adds findings about a member's disk, memory and vote.
  * health_add_state() adds what only the replica itself reports: its state and its warnings. */
@@ -43,6 +61,21 @@ void health_judge_without_master(struct health *h, const struct wire_status *mas
 static inline int health_width(struct wire_text text)
 {
     return text.size < HEALTH_TEXT_MAX ? (int)text.size : HEALTH_TEXT_MAX;
+}
+
+static inline bool health_same_text(struct wire_text a, struct wire_text b)
+{
+    return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
+}
+
+static inline bool health_is(struct wire_text text, const char *word)
+{
+    return health_same_text(text, (struct wire_text){.data = word, .size = strlen(word)});
+}
+
+static inline bool health_link_works(const struct wire_group_link *link)
+{
+    return health_is(link->state, "up");
 }
 
 #endif

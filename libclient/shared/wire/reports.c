@@ -36,6 +36,10 @@ bool wire_is_forming(const struct wire_status *status)
 static const struct wire_table wire_member_table = TABLE_OF(WIRE_MEMBER_ENTRIES);
 #undef WIRE_RECORD
 
+#define WIRE_RECORD struct wire_group_link
+static const struct wire_table wire_group_link_table = TABLE_OF(WIRE_GROUP_LINK_ENTRIES);
+#undef WIRE_RECORD
+
 #define WIRE_RECORD struct wire_status
 const struct wire_table wire_status_table = TABLE_OF(WIRE_STATUS_ENTRIES);
 #undef WIRE_RECORD

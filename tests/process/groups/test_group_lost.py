@@ -63,6 +63,8 @@ def come_back(group: Group, name: str, survivor: str) -> None:
     assert group.answer(cell, name) == "moved"
     assert ok(cell.lockctl("get", name)) == "again"
     assert b"has given this cell up" in cell.lockctl("health").stdout
+    done = cell.lockctl("health", "--group")
+    assert done.returncode == 1 and f"the former {name} is given up".encode() in done.stdout, done
     assert "group.given_up" in cell.master().log()
     assert b"was removed as lost" in group[survivor].admin("group", "add", cell.endpoints).stderr
 

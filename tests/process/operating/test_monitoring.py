@@ -11,6 +11,7 @@ import tempfile
 from collections.abc import Iterator
 
 from harness.cell import STEADY, Cell, run
+from harness.group import Group
 from harness.tap import Skip, case, main, wait_for
 from harness.web import get
 
@@ -94,15 +95,20 @@ def _() -> None:
 
 
 @functools.cache
-def scraped() -> tuple[str, str]:
-    """What the master and a follower expose."""
+def scraped() -> tuple[str, str, str]:
+    """What the master and a follower expose, and a master in a group."""
+    with Group("east", "west", name='a"\\b') as group:
+        group.form()
+        master = group.root.master()
+        wait_for("a link", lambda: "lockd_group_link_up{" in get(master, "/metrics").text)
+        member = get(master, "/metrics").text
     with Cell(**STEADY) as cell:
         master = cell.start()
         with cell.client() as client:
             client.call("node.put", name="/ls/local/a", content="x")
         wait_for("round trips",
                  lambda: "lockd_round_trip_seconds_sum{" in get(master, "/metrics").text)
-        return get(master, "/metrics").text, get(cell.followers()[0], "/metrics").text
+        return get(master, "/metrics").text, get(cell.followers()[0], "/metrics").text, member
 
 
 @case("promtool has nothing to say about the metrics of a master and of a follower")

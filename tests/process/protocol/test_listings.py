@@ -149,7 +149,7 @@ def _():
             assert [len(lock["claims"]) for lock in json_of(group, "locks")] == [1100, 1100]
             assert len(json_of(group, "locks", far)[0]["claims"]) == 1100
         assert "cells" in json_of(group, "top", "--once")[0]["more"]
-        assert "only, in the group prod" in group.ctl("top", "--once")
+        assert "healthy: group prod" in group.ctl("top", "--once")
         for top, other in ((near, far), (far, near)):
             puts = [{"op": "put", "name": f"{top}/{name}", "content": 150_000 * "x"}
                     for name in "ab"]

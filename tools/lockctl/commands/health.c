@@ -2,95 +2,246 @@
  *
  * health.c -- lockctl health: does a cell survive as many failures as its size allows?
  *
- * It also prints the problems that it finds; libclient/shared/health/ has their words.
+ * It also prints the problems that it finds; libclient/shared/health/ has their words.  With
+ * --group, it judges all cells of the group.
  */
+#include "paxos/base/min_max.h"
 #include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/admin_request.h"
+#include "tools/lockctl/commands/survey_json.h"
 #include "tools/lockctl/os/clock.h"
+#include "tools/lockctl/output/json_members.h"
 
 #include <inttypes.h>
-#include <jansson.h>
 #include <stdio.h>
+
+enum { PAUSE_MS = 200 /* Between two samples of a group. */ };
+
+/* The verdicts about a cell are the exit codes.  Monitoring must also notice "unknown". */
+static enum exit_code exit_code_of(const struct health *health)
+{
+    return (enum exit_code)(health->verdict == HEALTH_UNKNOWN ? HEALTH_DOWN : health->verdict);
+}
+
+/* ----------------------------------------------------------------- one cell */
 
 static void print_text(const struct health *health)
 {
+    char line[HEALTH_LINE_MAX];
     printf("%s: %s\n", health_word(health->verdict), health->summary);
     for (uint32_t i = 0; i < health->count; i++) {
-        const struct health_finding *finding = &health->findings[i];
-        if (finding->replica != 0) {
-            printf("replica %" PRIu64 " ", finding->replica);
-        }
-        printf("%s\n", finding->text);
+        health_print_finding(&health->findings[i], line);
+        puts(line);
     }
 }
 
-static json_t *problem_of(uint64_t replica, json_t *text)
-{
-    json_t *object = json_object();
-    if (replica != 0) {
-        json_object_set_new(object, "replica", json_integer((json_int_t)replica));
-    }
-    json_object_set_new(object, "problem", text);
-    return object;
-}
-
-static void print_json(const struct health *health, const struct wire_status *master)
+static json_t *cell_json(const struct health *health, const struct wire_status *master)
 {
     json_t *object = json_pack("{s:s}", "health", health_word(health->verdict));
     json_t *problems = json_array();
     if (health->verdict == HEALTH_UNKNOWN) {
-        json_object_set_new(object, "reason", json_string(health->summary));
+        set_text(object, "reason", health->summary);
     }
     if (master != NULL && health->verdict != HEALTH_UNKNOWN) {
-        json_object_set_new(object, "voters",
-                            json_integer((json_int_t)health_count_voters(master)));
-        json_object_set_new(object, "survives", json_integer((json_int_t)master->survives));
-        json_object_set_new(object, "allowed",
-                            json_integer((json_int_t)health_allowed_failures(master)));
-        if (health_count_read_replicas(master) > 0) {
-            json_object_set_new(object, "read_replicas",
-                                json_integer((json_int_t)health_count_read_replicas(master)));
-        }
+        set_tolerance(object, master);
     } else {
         /* The verdict is the first problem. */
-        json_t *text = json_sprintf("%s: %s", health_word(health->verdict), health->summary);
-        json_array_append_new(problems, problem_of(/* replica= */ 0, text));
+        char text[HEALTH_LINE_MAX];
+        snprintf(text, sizeof text, "%s: %s", health_word(health->verdict), health->summary);
+        json_array_append_new(problems, problem_json(/* cell= */ NULL, /* replica= */ 0, text));
     }
     for (uint32_t i = 0; i < health->count; i++) {
         const struct health_finding *finding = &health->findings[i];
         json_array_append_new(problems,
-                              problem_of(finding->replica, json_string(finding->text)));
+                              problem_json(/* cell= */ NULL, finding->replica, finding->text));
     }
     json_object_set_new(object, "problems", problems);
-    json_dumpf(object, stdout, JSON_COMPACT);
-    putchar('\n');
-    json_decref(object);
+    return object;
 }
+
+/* Returns the master's status or, without a master, that of a replica in a group; or NULL. */
+static const struct wire_status *status_in_group(const struct cell_status *s)
+{
+    const struct wire_status *status = s->master != NULL ? s->master : survey_first_in_group(s);
+    return status != NULL && status->group.size > 0 ? status : NULL;
+}
+
+/* Prints the verdict of the cell in `a->cell_status`, and names its group. */
+static enum exit_code show_cell(struct admin_request *a, uint64_t confirm_ms)
+{
+    struct health health = {.count = 0};
+    cell_status_confirm(a->cell, confirm_ms, &a->cell_status);
+    cell_status_judge(&a->cell_status, a->cell, a->ctl, &health);
+    const struct wire_status *status = status_in_group(&a->cell_status);
+    if (a->ctl->output == OUTPUT_JSON) {
+        json_t *object = cell_json(&health, a->cell_status.master);
+        if (status != NULL) {
+            set_bytes(object, "cell", status->cell.data, status->cell.size);
+            set_bytes(object, "group", status->group.data, status->group.size);
+            set_number(object, "epoch", status->group_epoch);
+        }
+        print_line(object);
+    } else {
+        print_text(&health);
+        if (status != NULL) {
+            printf("group %.*s, epoch %" PRIu64 ": this verdict covers only the cell %.*s; for all "
+                   "cells: lockctl health --group\n",
+                   width(status->group), status->group.data, status->group_epoch,
+                   width(status->cell), status->cell.data);
+        }
+    }
+    const enum exit_code code = exit_code_of(&health);
+    health_free(&health);
+    return code;
+}
+
+/* -------------------------------------------------------------------- group */
+
+/* The text may come from any cell's map or configuration. */
+static void print_safely(const char *text)
+{
+    print_escaped(text, strlen(text));
+    putchar('\n');
+}
+
+static void print_group(const struct survey_sample *sample)
+{
+    const struct health *health = &sample->health;
+    char line[HEALTH_LINE_MAX];
+    printf("%s: %s\n", health_word(health->verdict), health->summary);
+    for (uint32_t i = 0, at = 0; i < sample->group.count; i++) {
+        const struct health_cell *cell = &sample->judged[i];
+        printf("%s%s is %s: ", cell->is_listed ? "" : "the former ", cell->name,
+               health_state_word(cell->state));
+        print_safely(health_cell_summary(cell));
+        for (; at < health->count && health->findings[at].cell == i; at++) {
+            health_print_finding(&health->findings[at], line);
+            fputs("  ", stdout);
+            print_safely(line);
+        }
+    }
+    if (sample->acls_denied) {
+        puts("the cells' access lists weren't compared, because that takes an administrator");
+    }
+}
+
+/* Asks the cells until no doubt is left, or the doubts have lasted for HEALTH_SETTLE_MS, or there
+ * is no time for another sample.  Returns the last sample; NULL: out of memory. */
+static struct survey_sample *settle(struct survey *survey, uint64_t step_ms, uint64_t deadline_ms)
+{
+    uint64_t first_ms = 0;
+    for (bool is_first = true;; is_first = false) {
+        struct survey_sample *sample =
+            survey_take(survey, min_of(deadline_ms, clock_now_ms() + step_ms));
+        if (sample == NULL) {
+            return NULL;
+        }
+        const uint64_t asked_ms = sample->group.asked_ms;
+        first_ms = first_ms != 0 ? first_ms : asked_ms;
+        /* A sample that is cut short would report cells that are merely slow. */
+        const uint64_t needed_ms = clock_now_ms() - asked_ms + CELL_PATIENCE_MS / 2;
+        const bool last = asked_ms - first_ms >= HEALTH_SETTLE_MS ||
+                          clock_until_ms(deadline_ms) < needed_ms + PAUSE_MS;
+        const bool settled = survey_judge(survey, sample, last ? first_ms : 0);
+        if (sample->is_outdated && !last) {
+            first_ms = is_first ? 0 : first_ms; /* The endpoints had an old map, so start again. */
+            survey_sample_free(sample);
+            continue;
+        }
+        if (settled || last) {
+            return sample;
+        }
+        survey_sample_free(sample);
+        clock_sleep_ms(PAUSE_MS);
+    }
+}
+
+static enum exit_code show_unreadable(const struct lockctl *ctl, const char *trouble)
+{
+    struct health health = {.verdict = HEALTH_UNKNOWN};
+    snprintf(health.summary, sizeof health.summary, "this client can't read the group's map at %s",
+             trouble);
+    if (ctl->output == OUTPUT_JSON) {
+        print_line(cell_json(&health, /* master= */ NULL));
+    } else {
+        print_text(&health);
+    }
+    return exit_code_of(&health);
+}
+
+static enum exit_code show_survey(struct admin_request *a, uint64_t step_ms, uint64_t deadline_ms)
+{
+    struct survey *survey = survey_new(a->ctl, /* overview_limit= */ 0);
+    struct survey_sample *sample = NULL;
+    enum exit_code code = (enum exit_code)HEALTH_DOWN;
+    if (survey != NULL && !survey_find(survey, a->cell, &a->cell_status, deadline_ms)) {
+        code = show_unreadable(a->ctl, survey_trouble(survey));
+    } else if (survey == NULL || (sample = settle(survey, step_ms, deadline_ms)) == NULL) {
+        print_error(a->ctl, /* name= */ NULL, "out of memory");
+    } else {
+        if (a->ctl->output == OUTPUT_JSON) {
+            print_line(survey_json(sample));
+        } else {
+            print_group(sample);
+        }
+        code = exit_code_of(&sample->health);
+    }
+    survey_sample_free(sample);
+    survey_free(survey);
+    return code;
+}
+
+static enum exit_code show_group(struct admin_request *a)
+{
+    const uint64_t deadline_ms = clock_now_ms() + a->ctl->timeout_ms;
+    /* A replica that hangs must leave time for the step that follows. */
+    const uint64_t step_ms = a->ctl->timeout_ms / 2;
+    cell_status_take(a->cell, clock_now_ms() + step_ms, &a->cell_status);
+    if (survey_first_in_group(&a->cell_status) != NULL) {
+        return show_survey(a, step_ms, deadline_ms);
+    }
+    const enum exit_code code = show_cell(a, step_ms / 2);
+    if (a->ctl->output != OUTPUT_JSON) {
+        puts(a->cell_status.master != NULL
+                 ? "the cell is in no group"
+                 : "no group was found at these endpoints; if there is one, add the endpoints of "
+                   "its other cells");
+    }
+    return code;
+}
+
+/* ------------------------------------------------------------------ command */
+
+struct health_line {
+    bool group;
+};
+
+static const struct option_row health_options[] = {
+    {"group", SETS_FLAG(struct health_line, group),
+     .help = "give one verdict for all cells of the group"},
+    OPTIONS_END};
 
 static enum exit_code cmd_health(struct lockctl *ctl, int argc, char **argv)
 {
+    struct health_line line = {.group = false};
     struct admin_request a;
-    parse_no_options(ctl, argc, argv);
+    enum exit_code code;
+    if (!parse_options(ctl, argc, argv, &line)) {
+        return EXIT_USAGE;
+    }
     if (argc != optind) {
         return usage_error(ctl, "expected no arguments");
     }
     if (!admin_request_begin(&a, ctl)) {
         return EXIT_OTHER;
     }
-    /* Doesn't wait for a master, because the user wants to see what is wrong now. */
-    cell_status_take(a.cell, clock_now_ms() + ctl->timeout_ms, &a.cell_status);
-    cell_status_confirm(a.cell, ctl->timeout_ms, &a.cell_status);
-    struct health health = {.count = 0};
-    cell_status_judge(&a.cell_status, a.cell, ctl, &health);
-    if (ctl->output == OUTPUT_JSON) {
-        print_json(&health, a.cell_status.master);
+    if (line.group) {
+        code = show_group(&a);
     } else {
-        print_text(&health);
+        /* Doesn't wait for a master, because the user wants to see what is wrong now. */
+        cell_status_take(a.cell, clock_now_ms() + ctl->timeout_ms, &a.cell_status);
+        code = show_cell(&a, ctl->timeout_ms);
     }
-    /* The verdicts about a cell are the exit codes.  Monitoring must also notice "unknown". */
-    const enum exit_code code =
-        (enum exit_code)(health.verdict == HEALTH_UNKNOWN ? HEALTH_DOWN : health.verdict);
-    health_free(&health);
     admin_request_end(&a);
     return code;
 }
@@ -99,9 +250,12 @@ const struct command health_command = {
     .name = "health",
     .run = cmd_health,
     .driver = DRIVER_COMMAND,
+    .options = health_options,
     .forms = {{.operands = ""}},
     .summary = "Check whether the cell has its full fault tolerance.",
     .text = "Also prints what is wrong.\n",
     .notes = "Exit status: 0 healthy; 1 the cell works, but tolerates fewer failures than its\n"
              "size allows, refuses writes, or grants no locks yet; 2 no master is serving\n"
-             "(down), or this client can't tell (unknown).\n"};
+             "(down), or this client can't tell (unknown).\n"
+             "With --group: 1 also for unfinished changes and moves, old reservations, broken\n"
+             "links and differing copies; 2 if any cell serves no names, or is unknown.\n"};

@@ -24,6 +24,16 @@ static void print_cell(const struct wire_status *status)
         printf("group      %.*s, map %" PRIu64 "\n", width(status->group), status->group.data,
                status->group_epoch);
     }
+    if (status->group_move.size > 0) {
+        printf("move       %.*s for %.1f s\n", width(status->group_move), status->group_move.data,
+               (double)status->group_move_ms / 1000);
+    }
+    for (uint32_t i = 0; i < status->group_links_count; i++) {
+        const struct wire_group_link *link = &status->group_links[i];
+        printf("%s%.*s %.*s%s", i == 0 ? "links      " : "", width(link->cell), link->cell.data,
+               width(link->state), link->state.data,
+               i + 1 < status->group_links_count ? ", " : "\n");
+    }
     printf("master     replica %" PRIu64, status->replica);
     if (status->master_address.size > 0) {
         printf(" at %.*s", width(status->master_address), status->master_address.data);

@@ -4,10 +4,14 @@
  */
 #include "tools/lockctl/commands/top/data.h"
 
+#include "paxos/base/min_max.h"
+#include "tools/lockctl/commands/top/merge.h"
 #include "tools/lockctl/os/clock.h"
 
 #include <stdio.h>
 #include <stdlib.h>
+
+enum { CELL_WAIT_MS = 2000 /* A cell that hangs delays each sample by at most this long. */ };
 
 /* Returns the master's endpoint or, without a master, the endpoint of a replica that answers
  * and has a state.  Returns CELL_ENDPOINTS_MAX if there is none. */
@@ -41,7 +45,7 @@ static bool store_overview(struct top_data *data, struct wire_text line)
 
 static void take_overview(struct top_data *data, struct cell *cell, uint64_t deadline_ms)
 {
-    struct wire_request request = {.method = OP_CELL_OVERVIEW, .limit = TOP_LIST_SIZE + 1};
+    struct wire_request request = {.method = OP_CELL_OVERVIEW, .limit = TOP_LIST_ASKED};
     struct wire_reply reply;
     const size_t endpoint = choose_endpoint(&data->status);
     if (endpoint == CELL_ENDPOINTS_MAX) {
@@ -94,7 +98,25 @@ static struct top_rates rates_of(const struct top_totals *now, const struct top_
     };
 }
 
-struct top_data *top_data_take(const struct lockctl *ctl, struct cell *cell,
+static void take_group(struct top_data *data, struct cell *cell, struct survey *survey,
+                       uint64_t wait_ms)
+{
+    if (!survey_find(survey, cell, &data->status, clock_now_ms() + wait_ms)) {
+        return;
+    }
+    data->group = survey_take(survey, clock_now_ms() + wait_ms);
+    if (data->group != NULL && data->group->is_outdated) {
+        survey_sample_free(data->group);
+        data->group = survey_take(survey, clock_now_ms() + wait_ms);
+    }
+    if (data->group != NULL) {
+        const uint64_t asked_ms = data->group->group.asked_ms;
+        (void)survey_judge(survey, data->group, asked_ms - min_of(asked_ms, HEALTH_SETTLE_MS));
+        top_merge_lists(data);
+    }
+}
+
+struct top_data *top_data_take(const struct lockctl *ctl, struct cell *cell, struct survey *survey,
                                struct top_totals *totals)
 {
     struct top_data *data = calloc(1, sizeof *data);
@@ -105,6 +127,7 @@ struct top_data *top_data_take(const struct lockctl *ctl, struct cell *cell,
     cell_status_judge(&data->status, cell, ctl, &data->health);
     data->rows_count = cell_rows_list(&data->status, cell, data->rows);
     take_overview(data, cell, clock_now_ms() + ctl->timeout_ms);
+    take_group(data, cell, survey, min_of(ctl->timeout_ms, CELL_WAIT_MS));
     const struct top_totals before = *totals;
     *totals = totals_of(data->overview);
     data->rates = rates_of(totals, &before);
@@ -116,6 +139,7 @@ struct top_data *top_data_take(const struct lockctl *ctl, struct cell *cell,
 void top_data_free(struct top_data *data)
 {
     if (data != NULL) {
+        survey_sample_free(data->group);
         cell_status_free(&data->status);
         health_free(&data->health);
         wire_memory_free(&data->memory);

@@ -15,6 +15,7 @@
 struct top_feed {
     const struct lockctl *ctl;
     struct cell *cell;
+    struct survey *survey;
     uint64_t interval_ms;
     int fd;        /* Readable when top_feed_next() has something. */
     int to_reader; /* Carries pointers to the thread's samples. */
@@ -22,7 +23,7 @@ struct top_feed {
     pthread_t thread;
 };
 
-/* Starts the thread.  Set the first three members before the call.  Signals that are blocked
+/* Starts the thread.  Set the first four members before the call.  Signals that are blocked
  * now stay blocked in the thread.  Returns false, with errno set, on failure. */
 bool top_feed_start(struct top_feed *feed);
 

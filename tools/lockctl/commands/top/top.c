@@ -8,6 +8,7 @@
 #include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/admin_request.h"
 #include "tools/lockctl/client/loop.h"
+#include "tools/lockctl/commands/survey_json.h"
 #include "tools/lockctl/commands/top/feed.h"
 #include "tools/lockctl/commands/top/screen.h"
 #include "tools/lockctl/commands/top/view.h"
@@ -152,21 +153,26 @@ static enum exit_code run_on_screen(struct top *t)
 
 /* ------------------------------------------------------------- one by one */
 
-/* Cuts the lists to their size, and names those that are incomplete in the member `more`. */
-static void cut_lists(json_t *result, const struct top_data *data)
+/* Returns the result of cell.overview in `line`, with its lists cut to their size.  The member
+ * `more` names the lists that are incomplete, and also "cells" if `is_part` is set. */
+static json_t *overview_json(const struct wire_buffer *line, const struct wire_status *master,
+                             bool is_part)
 {
     static const char *const lists[] = {"awaited", "held", "sessions", "quotas"};
-    const struct wire_status *master = data->status.master;
+    json_t *root = json_loadb(line->data, line->size, 0, NULL);
+    json_t *result = json_incref(json_object_get(root, "result"));
     json_t *more = json_array();
+    json_decref(root);
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         if (json_array_remove(json_object_get(result, lists[i]), TOP_LIST_SIZE) == 0) {
             json_array_append_new(more, json_string(lists[i]));
         }
     }
-    if (master != NULL && master->reservations > data->overview->reservations_count) {
+    if (master != NULL &&
+        master->reservations > json_array_size(json_object_get(result, "reservations"))) {
         json_array_append_new(more, json_string("reservations"));
     }
-    if (master != NULL && master->group.size > 0) {
+    if (is_part) {
         json_array_append_new(more, json_string("cells"));
     }
     json_object_del(result, "quotas_next");
@@ -174,10 +180,26 @@ static void cut_lists(json_t *result, const struct top_data *data)
         json_object_set(result, "more", more);
     }
     json_decref(more);
+    return result;
+}
+
+static json_t *group_json(const struct survey_sample *sample)
+{
+    json_t *group = survey_json(sample);
+    for (uint32_t i = 0; i < sample->group.count; i++) {
+        const struct survey_cell *cell = &sample->cells[i];
+        if (cell->overview != NULL) {
+            json_object_set_new(
+                json_array_get(json_object_get(group, "cells"), i), "overview",
+                overview_json(&cell->line, cell->status.master, /* is_part= */ false));
+        }
+    }
+    return group;
 }
 
 static void print_json(const struct top *t, const struct top_data *data)
 {
+    const struct wire_status *master = data->status.master;
     const bool unknown = data->health.verdict == HEALTH_UNKNOWN;
     if (unknown || data->overview == NULL) {
         print_error(t->ctl, /* name= */ NULL, "%s",
@@ -186,10 +208,12 @@ static void print_json(const struct top *t, const struct top_data *data)
     if (data->overview == NULL) {
         return;
     }
-    json_t *root = json_loadb(data->line.data, data->line.size, 0, NULL);
-    cut_lists(json_object_get(root, "result"), data);
-    json_dumpf(json_object_get(root, "result"), stdout, JSON_COMPACT);
-    json_decref(root);
+    json_t *result = overview_json(&data->line, master, master != NULL && master->group.size > 0);
+    if (data->group != NULL) {
+        json_object_set_new(result, "group", group_json(data->group));
+    }
+    json_dumpf(result, stdout, JSON_COMPACT);
+    json_decref(result);
     putchar('\n');
 }
 
@@ -211,7 +235,7 @@ static enum exit_code run_plain(struct top *t, bool once)
     struct top_totals totals = {.replica = 0};
     for (;;) {
         const uint64_t next_ms = clock_now_ms() + t->feed.interval_ms;
-        struct top_data *data = top_data_take(t->ctl, t->feed.cell, &totals);
+        struct top_data *data = top_data_take(t->ctl, t->feed.cell, t->feed.survey, &totals);
         if (data == NULL) {
             print_error(t->ctl, /* name= */ NULL, "out of memory");
             return EXIT_OTHER;
@@ -267,10 +291,17 @@ static enum exit_code cmd_top(struct lockctl *ctl, int argc, char **argv)
     }
     struct top t = {.ctl = ctl,
                     .feed = {.ctl = ctl, .cell = a.cell, .interval_ms = line.interval_ms}};
+    t.feed.survey = survey_new(ctl, TOP_LIST_ASKED);
+    if (t.feed.survey == NULL) {
+        print_error(ctl, /* name= */ NULL, "out of memory");
+        admin_request_end(&a);
+        return EXIT_OTHER;
+    }
     frame_new(&t.frame);
     const bool live = !line.once && ctl->output != OUTPUT_JSON && screen_is_possible();
     const enum exit_code code = live ? run_on_screen(&t) : run_plain(&t, line.once);
     frame_free(&t.frame);
+    survey_free(t.feed.survey);
     admin_request_end(&a);
     return code;
 }
@@ -285,4 +316,5 @@ const struct command top_command = {
     .text = "Shows the replicas, the load, the recent masters, the locks that have been\n"
             "awaited and held the longest, and the sessions whose leases end next, limited\n"
             "to what you may read. Press q to quit. Without a terminal, each refresh prints\n"
-            "a page; with -o json, it prints the result of cell.overview on one line.\n"};
+            "a page; with -o json, it prints the result of cell.overview on one line.\n"
+            "In a group, it also shows the verdict, the locks and the sessions of all cells.\n"};

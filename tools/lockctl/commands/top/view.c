@@ -3,7 +3,8 @@
  * view.c -- see view.h.
  *
  * From the top, a page shows the cell's health and its problems, the replicas, and their load.
- * Then come the lists, beginning with the ones that show trouble.
+ * Then come the lists, beginning with the ones that show trouble.  In a group, the health and the
+ * lists cover all cells, and a table of the cells precedes the replicas of the endpoints' cell.
  */
 #include "tools/lockctl/commands/top/view.h"
 
@@ -14,6 +15,7 @@
 
 enum {
     FINDINGS_DIVISOR = 4, /* Findings take at most a quarter of the rows. */
+    CELLS_DIVISOR = 4,    /* So do the cells of a group. */
     WIDE = 100,           /* With this many columns, a row has room for another name. */
 };
 
@@ -53,20 +55,29 @@ static void format_owner(uint64_t session, struct wire_text label, char ret_text
 
 /* ------------------------------------------------------------------- health */
 
-static void draw_title(struct frame *f, const struct top_data *data, uint64_t late_ms)
+/* Returns the master's status, or else any replica's, or NULL. */
+static const struct wire_status *any_status(const struct top_data *data)
 {
-    char time[32];
     const struct wire_status *status = data->status.master;
     for (size_t i = 0; i < data->rows_count && status == NULL; i++) {
         status = data->rows[i].status;
     }
+    return status;
+}
+
+static void draw_title(struct frame *f, const struct top_data *data, uint64_t late_ms)
+{
+    char time[32];
+    const struct wire_status *status = any_status(data);
     time_text(data->taken_wall_ms, time);
     frame_bold(f);
     frame_addf(f, "%s  ", time);
     if (late_ms > 0) {
         frame_addf(f, "waiting for answers for %" PRIu64 " s  ", late_ms / 1000);
     }
-    if (status != NULL) {
+    if (data->group != NULL) {
+        frame_addf(f, "group %s", data->group->name);
+    } else if (status != NULL) {
         frame_addf(f, "cell ");
         frame_add(f, status->cell);
         if (status->group.size > 0) {
@@ -78,8 +89,9 @@ static void draw_title(struct frame *f, const struct top_data *data, uint64_t la
     frame_end_row(f);
 }
 
-static void draw_health(struct frame *f, const struct health *health)
+static void draw_health(struct frame *f, const struct top_data *data)
 {
+    const struct health *health = data->group != NULL ? &data->group->health : &data->health;
     char text[HEALTH_TEXT_MAX + 64];
     snprintf(text, sizeof text, "%s: %s", health_word(health->verdict), health->summary);
     frame_wrap(f, text_of(text));
@@ -87,14 +99,81 @@ static void draw_health(struct frame *f, const struct health *health)
     for (uint32_t i = 0; i < health->count; i++) {
         const struct health_finding *finding = &health->findings[i];
         if (f->rows != FRAME_UNLIMITED && f->row >= last) {
-            frame_addf(f, "and %" PRIu32 " more: see lockctl health", health->count - i);
+            frame_addf(f, "and %" PRIu32 " more: see lockctl health%s", health->count - i,
+                       data->group != NULL ? " --group" : "");
             frame_end_row(f);
             return;
+        }
+        if (data->group != NULL) {
+            frame_addf(f, "%s: ", data->group->judged[finding->cell].name);
         }
         if (finding->replica != 0) {
             frame_addf(f, "replica %" PRIu64 " ", finding->replica);
         }
         frame_wrap(f, text_of(finding->text));
+    }
+}
+
+/* -------------------------------------------------------------------- cells */
+
+static void draw_age(struct frame *f, bool present, uint64_t ms)
+{
+    if (present) {
+        print_duration(f, ms);
+    } else {
+        frame_number(f, 7, "-");
+    }
+}
+
+static void draw_cell(struct frame *f, const struct health_cell *cell, unsigned name_width)
+{
+    const struct wire_status *master = cell->status;
+    frame_text(f, name_width, text_of(cell->name));
+    frame_text(f, 8, text_of(health_state_word(cell->state)));
+    if (health_cell_has_master(cell)) {
+        frame_number(f, 8, "%" PRIu64, master->survives);
+        frame_number(f, 8, "%" PRIu64, master->sessions);
+        frame_number(f, 7, "%" PRIu64, master->locks_held);
+        frame_number(f, 7, "%" PRIu64, master->locks_waiting);
+        draw_age(f, master->reservations > 0, master->reserved_ms);
+        draw_age(f, master->group_move.size > 0, master->group_move_ms);
+        if (master->group_move.size > 0) {
+            frame_add(f, master->group_move);
+        }
+    } else {
+        frame_add(f, text_of(health_cell_summary(cell)));
+    }
+    frame_end_row(f);
+}
+
+/* If the rows don't suffice for all cells, the healthy ones are left out first. */
+static void draw_cells(struct frame *f, const struct top_data *data)
+{
+    const struct health_group *group = &data->group->group;
+    const uint32_t room = f->rows == FRAME_UNLIMITED ? group->count : f->rows / CELLS_DIVISOR;
+    uint32_t spare = room, shown = 0;
+    size_t name_width = strlen("CELL");
+    for (uint32_t i = 0; i < group->count; i++) {
+        const size_t size = strlen(group->cells[i].name);
+        name_width = size > name_width && size <= f->columns / 4 ? size : name_width;
+        spare -= spare > 0 && group->cells[i].state != HEALTH_CELL_HEALTHY;
+    }
+    frame_end_row(f);
+    frame_bold(f);
+    frame_text(f, (unsigned)name_width, text_of("CELL"));
+    frame_addf(f, "STATE     SURVIVES  SESSIONS     HELD  WAITERS RESERVED     MOVE");
+    frame_end_row(f);
+    for (uint32_t i = 0; i < group->count && shown < room; i++) {
+        const bool healthy = group->cells[i].state == HEALTH_CELL_HEALTHY;
+        if (!healthy || spare > 0) {
+            draw_cell(f, &group->cells[i], (unsigned)name_width);
+            spare -= healthy;
+            shown++;
+        }
+    }
+    if (shown < group->count) {
+        frame_addf(f, "and %" PRIu32 " more: see lockctl health --group", group->count - shown);
+        frame_end_row(f);
     }
 }
 
@@ -146,7 +225,13 @@ static unsigned endpoint_width(const struct frame *f, const struct top_data *dat
 static void draw_replicas(struct frame *f, const struct top_data *data)
 {
     const unsigned endpoint = endpoint_width(f, data);
+    const struct wire_status *status = any_status(data);
     frame_end_row(f);
+    if (data->group != NULL && status != NULL) {
+        frame_addf(f, "the replicas and the load of the cell ");
+        frame_add(f, status->cell);
+        frame_end_row(f);
+    }
     frame_bold(f);
     frame_number(f, 7, "REPLICA");
     frame_text(f, 9, text_of("ROLE"));
@@ -213,7 +298,8 @@ static void draw_totals(struct frame *f, const struct top_data *data)
     }
     if (o == NULL) {
         frame_wrap(f, text_of(data->trouble));
-    } else if (o->partial || (o->held_count == 0 && status != NULL && status->locks_held > 0)) {
+    } else if (o->partial || data->lists.partial ||
+               (o->held_count == 0 && status != NULL && status->locks_held > 0)) {
         frame_wrap(f, text_of("Access lists hide locks and sessions from you. lockctl whoami "
                               "prints your principal."));
     }
@@ -376,10 +462,15 @@ static void draw_lists(struct frame *f, const struct wire_overview *o)
 void top_draw(struct frame *f, const struct top_data *data, uint64_t late_ms)
 {
     draw_title(f, data, late_ms);
-    draw_health(f, &data->health);
+    draw_health(f, data);
+    if (data->group != NULL) {
+        draw_cells(f, data);
+    }
     draw_replicas(f, data);
     draw_totals(f, data);
-    if (data->overview != NULL) {
+    if (data->group != NULL) {
+        draw_lists(f, &data->lists);
+    } else if (data->overview != NULL) {
         draw_lists(f, data->overview);
     }
     frame_end(f);

@@ -44,6 +44,11 @@ static const struct wire_member members[] = {
     {.id = 3, .peer = {"h:7502", 6}, .learner = true},
 };
 
+static const struct wire_group_link group_links[] = {
+    {.cell = {"east", 4}, .state = {"up", 2}},
+    {.cell = {"west", 4}, .state = {"silent", 6}, .reason = {"no answer", 9}},
+};
+
 static const struct wire_status status = {
     .version = {"0.1.0", 5},
     .cell = {"local", 5},
@@ -84,6 +89,12 @@ static const struct wire_status status = {
     .reserved_ms = 23,
     .reserved_home = {"east", 4},
     .decisions = 24,
+    .group_sealed_ms = 25,
+    .group_move = {"given", 5},
+    .group_move_ms = 26,
+    .group_move_cell = {"east", 4},
+    .group_links = group_links,
+    .group_links_count = 2,
     .digest = {"fedcba9876543210", 16},
     .low_space = true,
     .survives_known = true,

@@ -63,6 +63,16 @@ static void assert_status_equal(const struct wire_status *a, const struct wire_s
     assert_int_equal(a->reserved_ms, b->reserved_ms);
     assert_true(same(a->reserved_home, b->reserved_home));
     assert_int_equal(a->decisions, b->decisions);
+    assert_int_equal(a->group_sealed_ms, b->group_sealed_ms);
+    assert_true(same(a->group_move, b->group_move));
+    assert_int_equal(a->group_move_ms, b->group_move_ms);
+    assert_true(same(a->group_move_cell, b->group_move_cell));
+    assert_int_equal(a->group_links_count, b->group_links_count);
+    for (uint32_t i = 0; i < a->group_links_count; i++) {
+        assert_true(same(a->group_links[i].cell, b->group_links[i].cell));
+        assert_true(same(a->group_links[i].state, b->group_links[i].state));
+        assert_true(same(a->group_links[i].reason, b->group_links[i].reason));
+    }
     assert_true(same(a->digest, b->digest));
     assert_int_equal(a->low_space, b->low_space);
     assert_int_equal(a->survives_known, b->survives_known);

@@ -1,0 +1,202 @@
+# SPDX-License-Identifier: Apache-2.0
+"""One verdict for a group: `lockctl health --group`, `lockctl top` and the metrics."""
+
+from __future__ import annotations
+
+import base64
+import json
+import struct
+import threading
+from typing import Any
+
+from harness import twophase
+from harness.cell import STEADY, Cell
+from harness.group import Group, administrator, look, wait_for_level
+from harness.outcome import ok
+from harness.protection import ADMIN
+from harness.sessions import Session
+from harness.tap import Threads, case, main, wait_for
+from harness.web import metrics
+
+HEALTHY, WEAK, DOWN = range(3)
+# enum group_step of lease/api/group_order.h.
+SEAL, EXPECT = 6, 12
+
+
+def health(group: Group, *options: str, **how: Any) -> tuple[int, str]:
+    done = group.lockctl(*options, "health", "--group", **how)
+    return done.returncode, done.stdout.decode()
+
+
+def wait_for_verdict(group: Group, status: int, *words: str, **how: Any) -> str:
+    def matches() -> str | None:
+        code, text = health(group, "--timeout", "4s", **how)
+        return text if code == status and all(word in text for word in words) else None
+
+    return str(wait_for(f"the exit status {status} with {words}", matches, 30, every=0.2))
+
+
+def states(group: Group, **how: Any) -> dict[str, str]:
+    verdict = json.loads(health(group, "-o", "json", "--timeout", "4s", **how)[1])
+    return {cell["name"]: cell["state"] for cell in verdict["cells"]}
+
+
+def order(cell: Cell, step: int, peer: int = 0, amount: int = 0, name: bytes = b"",
+          data: bytes = b"") -> None:
+    """Sends one order, as a mover does that dies afterwards."""
+    with administrator(cell) as client:
+        encoded = (struct.pack(">BB6QB", 1, step, look(client).cell, peer, 1, amount, 0, 1, 0)
+                   + struct.pack(">I", len(name)) + name + struct.pack(">I", len(data)) + data)
+        client.call("group.order", content_base64=base64.b64encode(encoded).decode())
+
+
+@case("a dead, hanging, restored or replaced cell fails the group, but not plain health",
+      seconds=120)
+def _() -> None:
+    with Group("east", "west", "north") as group:
+        group.form()
+        east, west, north = group.cells.values()
+        everywhere = ",".join(cell.endpoints for cell in group.cells.values())
+        text = wait_for_verdict(group, HEALTHY, "north is healthy: 1 voter", "weren't compared")
+        assert text.startswith("healthy: group prod, epoch 3, 3 cells\n"), text
+        assert not group.json("health", "--group")["acls_compared"]
+        assert group.json("health", "--group", principal=ADMIN)["acls_compared"]
+        assert not group.json("health", endpoints=everywhere)["problems"]
+        assert "only the cell east; for all cells: lockctl health --group" in group.ctl("health")
+        assert states(group, endpoints=east.master().local, principal="root")["west"] == "healthy"
+        assert health(group, "--only-given", endpoints=everywhere)[0] == HEALTHY
+        code, text = health(group, "--only-given")
+        assert code == DOWN and text.startswith("unknown") and "--only-given" in text, text
+        ok(west.master().lockctl("backup", west.folder / "backup"))
+
+        group.kill("east")
+        wait_for_verdict(group, DOWN, "down: group prod", "east is down", endpoints=everywhere)
+        plain = ok(west.lockctl("health"))
+        assert "can't use the cell east" in plain and "can't finish interrupted" in plain, plain
+        assert metrics(west.master())['lockd_group_link_up{other_cell="east"}'] == 0
+        assert "east is down" in ok(west.lockctl("top", "--once"))
+        code, text = health(group)
+        assert code == DOWN and "add the endpoints of its other cells" in text, text
+        group.restart_killed()
+        wait_for_verdict(group, HEALTHY)
+        assert metrics(west.master())['lockd_group_link_up{other_cell="east"}'] == 1
+
+        east.replicas[0].pause()
+        wait_for_verdict(group, DOWN, "east is down", "west is healthy", endpoints=everywhere)
+        east.replicas[0].resume()
+
+        group.restore("west", west.folder / "backup")
+        group.kill("north")
+        north.replicas[0].wipe()
+        north.start()
+        wait_for_level(north)
+        wait_for_verdict(group, DOWN, "west is restored", "group add", "north is replaced",
+                         principal=ADMIN)
+        assert states(group, endpoints=everywhere, principal=ADMIN) == {
+            "east": "healthy", "west": "restored", "north": "replaced"}
+
+
+@case("without links, what stays unfinished or unequal makes the group weak", seconds=120)
+def _() -> None:
+    with Group("east", "west", other_cells={"tls": False}) as group:
+        group.form()
+        east, west = group.cells.values()
+        wait_for_verdict(group, WEAK, "the cell east can't use the cell west", "can't finish")
+        assert "can't finish interrupted changes" in group.ctl("health")
+
+        with administrator(east) as client:
+            east_id, epoch = look(client)[:2]
+            client.call("node.put", name="/ls/local/acl/new", content="bob")
+            text = client.read("node.get", name="/ls/local/.group")["content"]
+        order(west, EXPECT, peer=east_id, amount=epoch, name=group.free_name(east, "d").encode())
+        order(east, SEAL, amount=epoch,
+              data=text.replace(f"epoch {epoch}", f"epoch {epoch + 1}").encode())
+        wait_for_verdict(group, WEAK, "access lists differ", "map is being changed",
+                         'from the cell east is unfinished, and has been in the phase "receiving"',
+                         principal=ADMIN)
+        assert "is unfinished" in ok(west.lockctl("health"))
+        assert "\nmove       receiving for " in ok(west.lockctl("status"))
+        assert metrics(west.master())["lockd_group_move_oldest_seconds"] >= 5
+        assert "receiving" in group.ctl("top", "--once")
+
+        group.ctl("group", "move")
+        text = wait_for_verdict(group, WEAK, principal=ADMIN)
+        assert not any(word in text for word in ("differ", "being changed", "unfinished")), text
+
+
+@case("an old reservation is reported with the cell for which it waits")
+def _() -> None:
+    with Group("east", "west") as group:
+        group.form()
+        twophase.open_accounts(group)
+        twophase.halt_before_decision(group, twophase.puts("1", "east", "west"))
+        group.kill("east")
+        wait_for_verdict(group, DOWN, "west is weak", "waits for the cell east",
+                         endpoints=group["west"].endpoints)
+
+
+@case("moves, changes of the map and of access lists don't disturb the verdict", seconds=120)
+def _() -> None:
+    with Group("east", "west") as group:
+        group.form()
+        group.ctl("mkdir", "web")
+        wait_for_verdict(group, HEALTHY, principal=ADMIN)
+        done = threading.Event()
+
+        def change() -> None:
+            try:
+                for turn, cell in enumerate(4 * ["east", "west"]):
+                    group.ctl("group", "pin", "web", cell)
+                    group.ctl("put", "acl/more", turn, principal=ADMIN)
+            finally:
+                done.set()
+
+        threads = Threads()
+        threads.start(change)
+        while not done.is_set():
+            code, text = health(group, principal=ADMIN)
+            assert code == HEALTHY, text
+        threads.join()
+
+
+@case("top lists the locks of all cells, and a weak cell makes the group weak")
+def _() -> None:
+    with Group("east", count=3, **STEADY) as group:
+        group.count = 1
+        group.new_cell("west")
+        group.form()
+        names = {name: group.free_name(cell, name) for name, cell in group.cells.items()}
+        sessions = [Session(group[cell].addresses, lease_ms=60000) for cell in ("west", "east")]
+        for session, cell in zip(sessions, ("west", "east")):
+            group.ctl("put", names[cell], "")
+            session.acquire(f"/ls/prod/{names[cell]}")
+        page = group.ctl("top", "--once")
+        assert 0 < page.index(f"/ls/prod/{names['west']}") < page.index(f"/ls/prod/{names['east']}")
+        cells = group.json("top", "--once")["group"]["cells"]
+        assert {cell["name"]: cell["overview"]["held"][0]["name"] for cell in cells} == {
+            cell: f"/ls/prod/{name}" for cell, name in names.items()}
+        for session in sessions:
+            session.close_connection()
+
+        follower = group.root.followers()[0]
+        wait_for_verdict(group, HEALTHY, endpoints=follower.client)
+        follower.kill()
+        wait_for_verdict(group, WEAK, "east is weak", f"  replica {follower.number} at ",
+                         endpoints=group["west"].endpoints)
+
+        # A replica without a master still has the map.
+        group.root.followers()[0].kill()
+        wait_for_verdict(group, DOWN, "east is down: no master serves", "west is healthy")
+
+
+@case("on a plain cell, --group gives the cell's verdict")
+def _() -> None:
+    with Cell(1) as cell:
+        cell.start()
+        assert ok(cell.lockctl("health", "--group")) == (ok(cell.lockctl("health"))
+                                                         + "the cell is in no group\n")
+        assert (ok(cell.lockctl("-o", "json", "health", "--group"))
+                == ok(cell.lockctl("-o", "json", "health")))
+
+
+main()
