@@ -500,6 +500,83 @@ tests:
           - labels: '{job="lockd-forgotten", severity="page", alertname="LockdGroupCellRestored"}'
             value: 1
 
+  - name: the maps of two groups
+    interval: 1m
+    input_series:
+      # The map changes after 5 minutes.  One follower misses that, and one cell takes 2 minutes.
+      - series: lockd_master{job="lockd-current", instance="1"}
+        values: 1+0x30
+      - series: lockd_group_info{job="lockd-current", instance="1", group="prod"}
+        values: 1+0x30
+      - series: lockd_group_epoch{job="lockd-current", instance="1"}
+        values: 7+0x4 8+0x25
+      - series: lockd_master{job="lockd-current", instance="2"}
+        values: 0+0x30
+      - series: lockd_group_info{job="lockd-current", instance="2", group="prod"}
+        values: 1+0x30
+      - series: lockd_group_epoch{job="lockd-current", instance="2"}
+        values: 7+0x30
+      - series: lockd_master{job="lockd-slow", instance="1"}
+        values: 1+0x30
+      - series: lockd_group_info{job="lockd-slow", instance="1", group="prod"}
+        values: 1+0x30
+      - series: lockd_group_epoch{job="lockd-slow", instance="1"}
+        values: 7+0x6 8+0x23
+      - series: lockd_master{job="lockd-unaware", instance="1"}
+        values: 1+0x30
+      - series: lockd_group_info{job="lockd-unaware", instance="1", group="prod"}
+        values: 1+0x30
+      - series: lockd_group_epoch{job="lockd-unaware", instance="1"}
+        values: 7+0x30
+      - series: lockd_master{job="lockd-elsewhere", instance="1"}
+        values: 1+0x30
+      - series: lockd_group_info{job="lockd-elsewhere", instance="1", group="test"}
+        values: 1+0x30
+      - series: lockd_group_epoch{job="lockd-elsewhere", instance="1"}
+        values: 2+0x30
+      - series: lockd_group_given_up{job="lockd-came-back"}
+        values: 0+0x4 1+0x25
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 30m
+        exp_samples:
+          - labels: '{job="lockd-unaware", severity="page", alertname="LockdGroupMapsDiffer"}'
+            value: 1
+          - labels: '{job="lockd-came-back", severity="ticket", alertname="LockdGroupCellGivenUp"}'
+            value: 1
+
+  - name: links and moves
+    interval: 1m
+    input_series:
+      # A link stays down across a failover after 8 minutes.  Another is down for 3 minutes.
+      - series: lockd_group_link_up{job="lockd-cut-off", instance="1", other_cell="west"}
+        values: 0+0x7 stale
+      - series: lockd_group_link_up{job="lockd-cut-off", instance="2", other_cell="west"}
+        values: _x9 0+0x4 1+0x16
+      - series: lockd_group_link_up{job="lockd-restarting", instance="1", other_cell="west"}
+        values: 1+0x4 0+0x2 1+0x22
+      # One move stalls.  Another cell moves names all the time, and has a replica that is cut off.
+      - series: lockd_master{job="lockd-stalled", instance="1"}
+        values: 1+0x30
+      - series: lockd_group_move_oldest_seconds{job="lockd-stalled", instance="1"}
+        values: 0+60x30
+      - series: lockd_master{job="lockd-rebalancing", instance="1"}
+        values: 1+0x30
+      - series: lockd_group_move_oldest_seconds{job="lockd-rebalancing", instance="1"}
+        values: 4+0x30
+      - series: lockd_master{job="lockd-rebalancing", instance="2"}
+        values: 0+0x30
+      - series: lockd_group_move_oldest_seconds{job="lockd-rebalancing", instance="2"}
+        values: 0+60x30
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 30m
+        exp_samples:
+          - labels: '{job="lockd-cut-off", severity="ticket", alertname="LockdGroupLinkDown"}'
+            value: 1
+          - labels: '{job="lockd-stalled", severity="ticket", alertname="LockdGroupMoveUnfinished"}'
+            value: 1
+
   - name: a reservation whose coordinator is down, and one in a replica that is cut off
     interval: 1m
     input_series:

@@ -387,6 +387,64 @@ groups:
           next_step: Run `lockctl group add` with its endpoints.
           runbook: docs/operating/shard.md#when-a-cell-is-lost
 
+      - alert: LockdGroupCellGivenUp
+        expr: max by (job) (lockd_group_given_up) == 1
+        for: 15m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "The cell {{ $labels.job }} was removed as lost, but is running"
+          description: It only redirects clients, and may have data that its group lacks.
+          next_step: Take a backup of it, and stop it.
+          runbook: docs/operating/shard.md#when-a-lost-cell-comes-back
+
+      # Only a master's map counts as outdated: a replica that is cut off keeps its old one.
+      - alert: LockdGroupMapsDiffer
+        expr: |
+          max by (job, group) (lockd_group_epoch * on (job, instance) group_left (group)
+            (lockd_group_info and on (job, instance) lockd_master == 1))
+          < on (group) group_left ()
+          max by (group) (lockd_group_epoch * on (job, instance) group_left (group) lockd_group_info)
+        for: 5m
+        labels:
+          severity: page
+        annotations:
+          summary: "The cell {{ $labels.job }} has an outdated map of the group {{ $labels.group }}"
+          description: >-
+            Either a change of the map is unfinished, or the cell was removed as lost and still
+            serves. In the second case, two cells may grant the same lock.
+          next_step: Run `lockctl health --group` with the endpoints of this cell and another one.
+          runbook: docs/operating/monitor.md#watch-a-group
+
+      # This also finds a dead cell that Prometheus doesn't scrape.
+      - alert: LockdGroupLinkDown
+        expr: max by (job, other_cell) (last_over_time(lockd_group_link_up[3m])) == 0
+        for: 10m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "The cell {{ $labels.job }} can't use the cell {{ $labels.other_cell }}"
+          description: >-
+            That cell is down or cut off, or refuses this one. Meanwhile, masters can't finish
+            interrupted changes, copy access lists, or notice that a cell was given up.
+          next_step: "`lockctl health --group` shows the cause."
+          runbook: docs/operating/monitor.md#watch-a-group
+
+      - alert: LockdGroupMoveUnfinished
+        expr: |
+          max by (job) (lockd_group_move_oldest_seconds and on (job, instance) lockd_master == 1)
+            > 300
+        for: 1m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "A move from or to {{ $labels.job }} is unfinished"
+          description: >-
+            It has made no progress for {{ $value | humanizeDuration }}, and may block other moves
+            and changes of the map.
+          next_step: Repair what `lockctl health --group` reports, and run `lockctl group move`.
+          runbook: docs/operating/shard.md#when-a-change-is-unfinished
+
       # Only the master counts: a replica that is cut off keeps its old reservations.
       - alert: LockdReservationStuck
         expr: |
