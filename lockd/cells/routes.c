@@ -56,7 +56,8 @@ static uint32_t index_of(const struct routes *all, uint64_t cell)
 static void log_state(const struct routes *all, struct target *t, uint64_t now_ms, bool repeats)
 {
     const enum route_state state = route_state(t->route);
-    if (state == t->logged && (!repeats || now_ms - t->logged_ms < RECENT_MS)) {
+    if (all->handler.failed_event == NULL ||
+        (state == t->logged && (!repeats || now_ms - t->logged_ms < RECENT_MS))) {
         return;
     }
     t->logged = state;

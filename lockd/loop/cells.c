@@ -141,6 +141,41 @@ static void on_map_read(void *context, uint64_t cell, uint32_t round, struct byt
     service_map_read(l->service, clock_boottime_ms(), cell, round, map);
 }
 
+static void on_old_map_read(void *context, uint64_t cell, uint32_t round, struct bytes map)
+{
+    const struct loop *l = context;
+    if (lease_group_is_given_up_by(service_state(l->service), map)) {
+        on_map_read(context, cell, round, map);
+    }
+}
+
+static bool reads_recent_map(const struct loop *l, uint64_t cell)
+{
+    struct route_link link;
+    for (uint32_t i = 0; routes_link(l->map_routes, i, &link); i++) {
+        if (link.id == cell) {
+            return link.state != ROUTE_SILENT;
+        }
+    }
+    return false;
+}
+
+/* A cell without a master has no recent map.  An old one can't show that this cell is still a
+ * member, but can prove that it was given up. */
+static void read_old_map(struct loop *l, const struct group_cell *cell, uint32_t round)
+{
+    const struct routes_handler handler = {.map = map_of_master,
+                                           .access = loop_route_access,
+                                           .answered = on_old_map_read,
+                                           .context = l};
+    l->old_map_routes = l->old_map_routes != NULL ? l->old_map_routes : routes_new(l->ev, &handler);
+    if (l->old_map_routes != NULL) {
+        routes_ask(l->old_map_routes, cell,
+                   &(struct route_question){.tag = round, .method = OP_NODE_GET});
+        routes_flush(l->old_map_routes);
+    }
+}
+
 void loop_read_maps(struct loop *l, uint32_t round)
 {
     const struct routes_handler handler = {.map = map_of_master,
@@ -158,6 +193,9 @@ void loop_read_maps(struct loop *l, uint32_t round)
     }
     for (uint32_t i = 0; i < map->cells_count; i++) {
         if (!group_is_word(map->cells[i].name, l->config->cell)) {
+            if (!reads_recent_map(l, map->cells[i].id)) {
+                read_old_map(l, &map->cells[i], round);
+            }
             routes_ask(l->map_routes, &map->cells[i], &read);
         }
     }
@@ -182,6 +220,15 @@ const char *loop_group_replica(struct loop *l, uint64_t client)
     const char *name = replica_name(l, client);
     return name != NULL && service_is_replica(l->service, bytes_of(name, strlen(name))) ? name
                                                                                         : NULL;
+}
+
+const char *loop_map_reader(struct loop *l, uint64_t client, const struct wire_request *request)
+{
+    const bool reads_map =
+        request->method == OP_NODE_GET && request->level == WIRE_STALE &&
+        group_is_word(bytes_of(request->name.data, request->name.size), "/ls/local/" GROUP_FILE) &&
+        lease_group_map(service_state(l->service)) != NULL;
+    return reads_map ? replica_name(l, client) : NULL;
 }
 
 /* Adds the reason to a reply that refuses another cell's message.  The reply may point into

@@ -72,6 +72,7 @@ struct loop {
     struct loop_files *files;
     struct routes *routes;                  /* NULL: it has sent nothing to another cell. */
     struct routes *map_routes;              /* NULL: it has read no other cell's map. */
+    struct routes *old_map_routes;          /* The same for maps of any age; see cells.c. */
     struct steward *steward;                /* NULL: the cell is in no group. */
     struct routes *steward_routes;          /* NULL: the steward calls no other cell. */
     struct warning_list *warnings;          /* Of tls.c. */
@@ -209,6 +210,10 @@ struct route_access loop_route_access(void *context);
 
 /* Returns the name in the client's certificate if that is of a replica of the group, or NULL. */
 const char *loop_group_replica(struct loop *l, uint64_t client);
+
+/* If the request is a replica's read of the group's map, returns the name in its certificate, or
+ * else NULL.  Its cell needn't be a member, because a lost cell must be able to learn that. */
+const char *loop_map_reader(struct loop *l, uint64_t client, const struct wire_request *request);
 
 /* Call before each turn of the service. */
 void loop_run_steward(struct loop *l, uint64_t now_ms, uint64_t wall_ms);

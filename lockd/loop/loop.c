@@ -41,7 +41,8 @@ static void on_client_request(void *context, uint64_t now_ms, uint64_t client,
     }
     /* The limits of principals and the setting `identities` don't apply to another steward. */
     const bool is_order = request->method == OP_GROUP_ORDER || request->method == OP_GROUP_QUERY;
-    const char *replica = is_order ? loop_group_replica(l, client) : NULL;
+    const char *replica =
+        is_order ? loop_group_replica(l, client) : loop_map_reader(l, client, request);
     if (replica == NULL && loop_identify(l, client, tag, request)) {
         return;
     }
@@ -591,6 +592,7 @@ static bool close_loop(struct loop *l)
     peers_free(l->peers);
     routes_free(l->routes);
     routes_free(l->map_routes);
+    routes_free(l->old_map_routes);
     routes_free(l->steward_routes);
     steward_destroy(l->steward);
     gateway_free(l->gateway);

@@ -7,11 +7,11 @@ from __future__ import annotations
 import contextlib
 import subprocess
 
-from harness.cell import Cell
+from harness.cell import STEADY, Cell
 from harness.group import Group, wait_for_level
 from harness.outcome import fails, ok
 from harness.programs import BUILD
-from harness.protection import HOST, certificate
+from harness.protection import ADMIN, HOST, certificate, replica_files
 from harness.tap import Threads, case, main, wait_for
 from harness.user import give_away
 
@@ -102,7 +102,31 @@ def come_back_replaced(group: Group, successor: Cell) -> None:
     assert b"has given this cell up" in group[name].lockctl("health").stdout
 
 
-@case("a lost cell is restored and added again, or given up; also the root cell", seconds=150)
+def link_by_credentials(group: Group) -> None:
+    for cell in group.cells.values():
+        group.ctl("credential", "create", "--file", cell.folder / "credential",
+                  f"lockd://{cell.name}/replica/1", principal=ADMIN)
+    for cell in group.cells.values():
+        files = replica_files(cell.name, 1, cell.host)
+        cell.replicas[0].write_config(
+            tls={**files, "client_cert": "optional"},
+            other_cells={"tls": {"ca": files["ca"]}, "credential": str(cell.folder / "credential")})
+    group.kill()
+    group.restart_killed()
+
+
+def come_back_first(group: Group) -> None:
+    """The lost cell, west, finds the newer map although east has no majority."""
+    for replica in group.root.replicas[1:]:
+        replica.kill()
+    if len(group.root.replicas) > 1:
+        wait_for("an outdated state in east",
+                 lambda: group.root.replicas[0].status().get("age_ms", 0) > 2000, every=0.2)
+    group["west"].replicas[0].start()
+    assert group.answer(group["west"], "west") == "moved"
+
+
+@case("a lost cell is restored and added again, or given up; also the root cell", seconds=200)
 def _() -> None:
     certificate("late")  # One thread at a time can make certificates.
     with contextlib.ExitStack() as stack:
@@ -120,7 +144,20 @@ def _() -> None:
         successor = stack.enter_context(Cell(1, "west"))
         restore_elsewhere(replaced, successor)
         threads.start(replace, replaced, successor)
+
+        by_credential = stack.enter_context(Group("east", "west"))
+        unnamed = stack.enter_context(Group("east", "west", identities={"lockd://west/*": ""}))
+        larger = stack.enter_context(Group("east", count=3, **STEADY))
+        larger.count = 1
+        larger.new_cell("west")
+        for group in (by_credential, unnamed, larger):
+            fill(group)
+            if group is by_credential:
+                link_by_credentials(group)
+            threads.start(give_up, group, "west", "east")
         threads.join(120)
+        for group in (by_credential, unnamed, larger):
+            come_back_first(group)
         come_back_replaced(replaced, successor)
         for arguments in given_up:
             come_back(*arguments)
