@@ -20,7 +20,7 @@ from harness.web import metrics
 
 HEALTHY, WEAK, DOWN = range(3)
 # enum group_step of lease/api/group_order.h.
-SEAL, EXPECT = 6, 12
+SEAL, ANNOUNCE, WITHDRAW, FREEZE = 6, 9, 10, 11
 
 
 def health(group: Group, *options: str, **how: Any) -> tuple[int, str]:
@@ -104,21 +104,27 @@ def _() -> None:
         wait_for_verdict(group, WEAK, "the cell east can't use the cell west", "can't finish")
         assert "can't finish interrupted changes" in group.ctl("health")
 
+        name = group.free_name(west, "d")
+        group.ctl("mkdir", name)
         with administrator(east) as client:
             east_id, epoch = look(client)[:2]
-            client.call("node.put", name="/ls/local/acl/new", content="bob")
             text = client.read("node.get", name="/ls/local/.group")["content"]
-        order(west, EXPECT, peer=east_id, amount=epoch, name=group.free_name(east, "d").encode())
+        order(west, ANNOUNCE, peer=east_id, name=name.encode())
+        order(west, FREEZE, peer=east_id, amount=60000, name=name.encode())
         order(east, SEAL, amount=epoch,
               data=text.replace(f"epoch {epoch}", f"epoch {epoch + 1}").encode())
+        with administrator(east) as client:
+            client.call("node.put", name="/ls/local/acl/new", content="bob")
         wait_for_verdict(group, WEAK, "access lists differ", "map is being changed",
-                         'from the cell east is unfinished, and has been in the phase "receiving"',
+                         'to the cell east is unfinished, and has been in the phase "frozen"',
                          principal=ADMIN)
         assert "is unfinished" in ok(west.lockctl("health"))
-        assert "\nmove       receiving for " in ok(west.lockctl("status"))
+        assert "\nmove       frozen for " in ok(west.lockctl("status"))
         assert metrics(west.master())["lockd_group_move_oldest_seconds"] >= 5
-        assert "receiving" in group.ctl("top", "--once")
+        page = group.ctl("--timeout", "2s", "top", "--once")
+        assert " s  frozen" in page and "west: the cell west can't use" in page, page
 
+        order(west, WITHDRAW)
         group.ctl("group", "move")
         text = wait_for_verdict(group, WEAK, principal=ADMIN)
         assert not any(word in text for word in ("differ", "being changed", "unfinished")), text

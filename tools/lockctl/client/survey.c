@@ -5,6 +5,7 @@
 #include "tools/lockctl/client/survey.h"
 
 #include "lease/api/group_order.h"
+#include "paxos/base/min_max.h"
 #include "tools/lockctl/os/clock.h"
 
 #include <inttypes.h>
@@ -12,7 +13,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { LIST_MAX = CELL_ENDPOINTS_MAX * CELL_ADDRESS_MAX /* Bytes of a list of endpoints. */ };
+enum {
+    LIST_MAX = CELL_ENDPOINTS_MAX * CELL_ADDRESS_MAX, /* Bytes of a list of endpoints. */
+    PAUSE_MS = 200,                                   /* Between the samples of survey_settle(). */
+};
 
 static_assert((int)LIST_MAX > (int)GROUP_ENDPOINTS_MAX, "a cell's endpoints in the map fit");
 
@@ -414,4 +418,32 @@ bool survey_judge(struct survey *s, struct survey_sample *sample, uint64_t settl
         s->probes[i].doubts = sample->judged[i].doubts;
     }
     return settled;
+}
+
+struct survey_sample *survey_settle(struct survey *s, uint64_t step_ms, uint64_t deadline_ms)
+{
+    uint64_t first_ms = 0;
+    for (bool is_first = true;; is_first = false) {
+        struct survey_sample *sample = survey_take(s, min_of(deadline_ms, clock_now_ms() + step_ms));
+        if (sample == NULL) {
+            return NULL;
+        }
+        const uint64_t asked_ms = sample->group.asked_ms;
+        first_ms = first_ms != 0 ? first_ms : asked_ms;
+        /* A sample that is cut short would report cells that are merely slow. */
+        const uint64_t needed_ms = clock_now_ms() - asked_ms + CELL_PATIENCE_MS / 2;
+        const bool last = asked_ms - first_ms >= HEALTH_SETTLE_MS ||
+                          clock_until_ms(deadline_ms) < needed_ms + PAUSE_MS;
+        const bool settled = survey_judge(s, sample, last ? first_ms : 0);
+        if (sample->is_outdated && !last) {
+            first_ms = is_first ? 0 : first_ms; /* The endpoints had an old map, so start again. */
+            survey_sample_free(sample);
+            continue;
+        }
+        if (settled || last) {
+            return sample;
+        }
+        survey_sample_free(sample);
+        clock_sleep_ms(PAUSE_MS);
+    }
 }

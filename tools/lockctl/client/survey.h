@@ -2,9 +2,8 @@
  *
  * survey.h -- asks all cells of a group for their status, in parallel, and judges the group.
  *
- *     survey_find(survey, cell, &status, deadline_ms);     reads the map at the user's endpoints
- *     sample = survey_take(survey, deadline_ms);
- *     survey_judge(survey, sample, settled_ms);
+ *     survey_find(survey, cell, &status, deadline_ms);        reads the map at the user's endpoints
+ *     sample = survey_settle(survey, step_ms, deadline_ms);
  *
  * A cell is asked at the user's endpoints if it has answered at any, because those may be a local
  * socket or a load balancer.  The other cells are asked at their endpoints in the map.
@@ -65,5 +64,10 @@ void survey_sample_free(struct survey_sample *sample); /* `sample` may be NULL. 
 
 /* Judges the latest sample; see health_judge_group() for `settled_ms` and the result. */
 bool survey_judge(struct survey *s, struct survey_sample *sample, uint64_t settled_ms);
+
+/* Takes and judges samples until no doubt is left, or the doubts have lasted for HEALTH_SETTLE_MS,
+ * or there is no time for another sample.  Each may take `step_ms`.  Returns the last one, or NULL
+ * if out of memory. */
+struct survey_sample *survey_settle(struct survey *s, uint64_t step_ms, uint64_t deadline_ms);
 
 #endif

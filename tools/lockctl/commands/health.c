@@ -5,7 +5,6 @@
  * It also prints the problems that it finds; libclient/shared/health/ has their words.  With
  * --group, it judges all cells of the group.
  */
-#include "paxos/base/min_max.h"
 #include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/admin_request.h"
 #include "tools/lockctl/commands/survey_json.h"
@@ -14,8 +13,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-
-enum { PAUSE_MS = 200 /* Between two samples of a group. */ };
 
 /* The verdicts about a cell are the exit codes.  Monitoring must also notice "unknown". */
 static enum exit_code exit_code_of(const struct health *health)
@@ -125,37 +122,6 @@ static void print_group(const struct survey_sample *sample)
     }
 }
 
-/* Asks the cells until no doubt is left, or the doubts have lasted for HEALTH_SETTLE_MS, or there
- * is no time for another sample.  Returns the last sample; NULL: out of memory. */
-static struct survey_sample *settle(struct survey *survey, uint64_t step_ms, uint64_t deadline_ms)
-{
-    uint64_t first_ms = 0;
-    for (bool is_first = true;; is_first = false) {
-        struct survey_sample *sample =
-            survey_take(survey, min_of(deadline_ms, clock_now_ms() + step_ms));
-        if (sample == NULL) {
-            return NULL;
-        }
-        const uint64_t asked_ms = sample->group.asked_ms;
-        first_ms = first_ms != 0 ? first_ms : asked_ms;
-        /* A sample that is cut short would report cells that are merely slow. */
-        const uint64_t needed_ms = clock_now_ms() - asked_ms + CELL_PATIENCE_MS / 2;
-        const bool last = asked_ms - first_ms >= HEALTH_SETTLE_MS ||
-                          clock_until_ms(deadline_ms) < needed_ms + PAUSE_MS;
-        const bool settled = survey_judge(survey, sample, last ? first_ms : 0);
-        if (sample->is_outdated && !last) {
-            first_ms = is_first ? 0 : first_ms; /* The endpoints had an old map, so start again. */
-            survey_sample_free(sample);
-            continue;
-        }
-        if (settled || last) {
-            return sample;
-        }
-        survey_sample_free(sample);
-        clock_sleep_ms(PAUSE_MS);
-    }
-}
-
 static enum exit_code show_unreadable(const struct lockctl *ctl, const char *trouble)
 {
     struct health health = {.verdict = HEALTH_UNKNOWN};
@@ -176,7 +142,7 @@ static enum exit_code show_survey(struct admin_request *a, uint64_t step_ms, uin
     enum exit_code code = (enum exit_code)HEALTH_DOWN;
     if (survey != NULL && !survey_find(survey, a->cell, &a->cell_status, deadline_ms)) {
         code = show_unreadable(a->ctl, survey_trouble(survey));
-    } else if (survey == NULL || (sample = settle(survey, step_ms, deadline_ms)) == NULL) {
+    } else if (survey == NULL || (sample = survey_settle(survey, step_ms, deadline_ms)) == NULL) {
         print_error(a->ctl, /* name= */ NULL, "out of memory");
     } else {
         if (a->ctl->output == OUTPUT_JSON) {

@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { CELL_WAIT_MS = 2000 /* A cell that hangs delays each sample by at most this long. */ };
+enum { CELL_WAIT_MS = 2000 /* A cell that hangs delays a live view by at most this long. */ };
 
 /* Returns the master's endpoint or, without a master, the endpoint of a replica that answers
  * and has a state.  Returns CELL_ENDPOINTS_MAX if there is none. */
@@ -98,26 +98,37 @@ static struct top_rates rates_of(const struct top_totals *now, const struct top_
     };
 }
 
-static void take_group(struct top_data *data, struct cell *cell, struct survey *survey,
-                       uint64_t wait_ms)
+/* Later samples confirm the doubts of this one. */
+static struct survey_sample *take_next(struct survey *survey, uint64_t wait_ms)
 {
+    struct survey_sample *sample = survey_take(survey, clock_now_ms() + wait_ms);
+    if (sample != NULL && sample->is_outdated) {
+        survey_sample_free(sample);
+        sample = survey_take(survey, clock_now_ms() + wait_ms);
+    }
+    if (sample != NULL) {
+        const uint64_t asked_ms = sample->group.asked_ms;
+        (void)survey_judge(survey, sample, asked_ms - min_of(asked_ms, HEALTH_SETTLE_MS));
+    }
+    return sample;
+}
+
+static void take_group(struct top_data *data, const struct lockctl *ctl, struct cell *cell,
+                       struct survey *survey, bool once)
+{
+    const uint64_t wait_ms = once ? ctl->timeout_ms / 2 : min_of(ctl->timeout_ms, CELL_WAIT_MS);
     if (!survey_find(survey, cell, &data->status, clock_now_ms() + wait_ms)) {
         return;
     }
-    data->group = survey_take(survey, clock_now_ms() + wait_ms);
-    if (data->group != NULL && data->group->is_outdated) {
-        survey_sample_free(data->group);
-        data->group = survey_take(survey, clock_now_ms() + wait_ms);
-    }
+    data->group = once ? survey_settle(survey, wait_ms, clock_now_ms() + ctl->timeout_ms)
+                       : take_next(survey, wait_ms);
     if (data->group != NULL) {
-        const uint64_t asked_ms = data->group->group.asked_ms;
-        (void)survey_judge(survey, data->group, asked_ms - min_of(asked_ms, HEALTH_SETTLE_MS));
         top_merge_lists(data);
     }
 }
 
 struct top_data *top_data_take(const struct lockctl *ctl, struct cell *cell, struct survey *survey,
-                               struct top_totals *totals)
+                               bool once, struct top_totals *totals)
 {
     struct top_data *data = calloc(1, sizeof *data);
     if (data == NULL) {
@@ -127,7 +138,7 @@ struct top_data *top_data_take(const struct lockctl *ctl, struct cell *cell, str
     cell_status_judge(&data->status, cell, ctl, &data->health);
     data->rows_count = cell_rows_list(&data->status, cell, data->rows);
     take_overview(data, cell, clock_now_ms() + ctl->timeout_ms);
-    take_group(data, cell, survey, min_of(ctl->timeout_ms, CELL_WAIT_MS));
+    take_group(data, ctl, cell, survey, once);
     const struct top_totals before = *totals;
     *totals = totals_of(data->overview);
     data->rates = rates_of(totals, &before);

@@ -52,9 +52,9 @@ struct top_data {
 /* Takes a sample: asks all replicas for their status, and one for its overview.  `totals` has
  * the totals of the last overview, for the rates, and receives the new ones; zero it before the
  * first call.  Returns NULL if out of memory.  The caller frees the result.  In a group, it
- * also asks all cells through `survey`. */
+ * also asks all cells through `survey`, repeatedly if this is the only sample (`once`). */
 struct top_data *top_data_take(const struct lockctl *ctl, struct cell *cell, struct survey *survey,
-                               struct top_totals *totals);
+                               bool once, struct top_totals *totals);
 void top_data_free(struct top_data *data);
 
 #endif

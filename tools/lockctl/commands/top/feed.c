@@ -36,7 +36,8 @@ static void *run(void *context)
     uint64_t next_ms = clock_now_ms();
     while (wait_until(feed, next_ms)) {
         next_ms = clock_now_ms() + feed->interval_ms;
-        struct top_data *data = top_data_take(feed->ctl, feed->cell, feed->survey, &totals);
+        struct top_data *data =
+            top_data_take(feed->ctl, feed->cell, feed->survey, /* once= */ false, &totals);
         if (data != NULL &&
             write(feed->to_reader, &data, sizeof data) != (ssize_t)sizeof data) {
             top_data_free(data);

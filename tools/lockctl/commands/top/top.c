@@ -235,7 +235,7 @@ static enum exit_code run_plain(struct top *t, bool once)
     struct top_totals totals = {.replica = 0};
     for (;;) {
         const uint64_t next_ms = clock_now_ms() + t->feed.interval_ms;
-        struct top_data *data = top_data_take(t->ctl, t->feed.cell, t->feed.survey, &totals);
+        struct top_data *data = top_data_take(t->ctl, t->feed.cell, t->feed.survey, once, &totals);
         if (data == NULL) {
             print_error(t->ctl, /* name= */ NULL, "out of memory");
             return EXIT_OTHER;
