@@ -103,7 +103,8 @@ static void set_scene(struct scene *s, const struct row *row)
     s->cells[1].is_listed = !row->is_unlisted;
     s->cells[1].acls_digest = row->acls;
     if (row->is_silent) {
-        const struct health_answer answer = {"there", .trouble = "trouble", .refused = row->refuses};
+        const struct health_answer answer = {
+            .endpoint = "there", .trouble = "trouble", .refused = row->refuses};
         health_judge_cell(&s->own[1], /* master= */ NULL, &answer, /* count= */ 1);
         s->cells[1].status = NULL;
         s->cells[1].refused = row->refuses;
@@ -140,7 +141,8 @@ static void verdicts(void **state)
         assert_int_equal(s.cells[1].state, row->state);
         assert_int_equal(s.verdict.count > 0, row->finding != NULL);
         assert_true(row->finding == NULL || strstr(s.verdict.findings[0].text, row->finding));
-        assert_int_equal(strstr(s.verdict.summary, "west is") != NULL, row->later != HEALTH_HEALTHY);
+        assert_int_equal(strstr(s.verdict.summary, "west is") != NULL,
+                         row->later != HEALTH_HEALTHY);
         free_scene(&s);
     }
 }
