@@ -56,6 +56,10 @@ static void on_client_request(void *context, uint64_t now_ms, uint64_t client,
     gateway_request(l->gateway, request, client, tag, principal, &decoded);
     /* An identity has a buffer of its own, even if it has the name of its port. */
     decoded.identified = principal != clients_port_principal(l->clients, client);
+    /* A replica's name may be longer than a principal.  The map has no ACL, so a prefix will do. */
+    if (!is_order && decoded.principal.size > LEASE_PRINCIPAL_MAX) {
+        decoded.principal.size = LEASE_PRINCIPAL_MAX;
+    }
     service_request(l->service, now_ms, &decoded);
 }
 
