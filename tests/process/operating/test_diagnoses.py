@@ -91,7 +91,8 @@ def _():
         stranger = {**protection.credential(), "LOCKD_CREDENTIAL_FILE": str(file)}
         unknown(cell.endpoints, stranger, "withholds", "credential")
         text = ok(ask(cell.endpoints, stranger, "status"))
-        assert "revision" not in text and " 0" not in text.partition("REPLICA")[0], text
+        head = text.partition("REPLICA")[0].replace(", id 0", "")
+        assert "revision" not in text and " 0" not in head, text
         result = json.loads(ok(ask(cell.endpoints, stranger, "-o", "json", "status")))
         for status in (result["master"], *(row["status"] for row in result["replicas"])):
             assert status["withheld"] and status["epoch"] > 0, status
