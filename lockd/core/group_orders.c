@@ -92,12 +92,7 @@ void orders_request(struct service *s, const struct service_request *request)
     } else if (request->op == OP_GROUP_TAKE) {
         request_take(s, request);
     } else {
-        /* A replica's name may be longer than a principal, and has served its purpose. */
-        struct service_request order = *request;
-        if (order.principal.size > LEASE_PRINCIPAL_MAX) {
-            order.principal.size = LEASE_PRINCIPAL_MAX;
-        }
-        request_order(s, &order);
+        request_order(s, request);
     }
 }
 

@@ -215,20 +215,33 @@ static const char *replica_name(struct loop *l, uint64_t client)
                : NULL;
 }
 
-const char *loop_group_replica(struct loop *l, uint64_t client)
+static bool reads_map(const struct loop *l, const struct wire_request *request)
 {
-    const char *name = replica_name(l, client);
-    return name != NULL && service_is_replica(l->service, bytes_of(name, strlen(name))) ? name
-                                                                                        : NULL;
+    const struct bytes name = bytes_of(request->name.data, request->name.size);
+    return request->method == OP_NODE_GET && request->level == WIRE_STALE &&
+           group_is_word(name, "/ls/local/" GROUP_FILE) &&
+           lease_group_map(service_state(l->service)) != NULL;
 }
 
-const char *loop_map_reader(struct loop *l, uint64_t client, const struct wire_request *request)
+/* A replica of any cell may read the map, because a lost cell must be able to learn of its removal.
+ * The service gets the request from root, because a replica's name may be too long for a principal.
+ * Reads and queries arrive every second, so only orders are audited. */
+bool loop_take_from_replica(struct loop *l, uint64_t now_ms, uint64_t client, uint64_t tag,
+                            const struct wire_request *request)
 {
-    const bool reads_map =
-        request->method == OP_NODE_GET && request->level == WIRE_STALE &&
-        group_is_word(bytes_of(request->name.data, request->name.size), "/ls/local/" GROUP_FILE) &&
-        lease_group_map(service_state(l->service)) != NULL;
-    return reads_map ? replica_name(l, client) : NULL;
+    const bool is_order = request->method == OP_GROUP_ORDER || request->method == OP_GROUP_QUERY;
+    const char *name = is_order || reads_map(l, request) ? replica_name(l, client) : NULL;
+    if (name == NULL ||
+        (is_order && !service_is_replica(l->service, bytes_of(name, strlen(name))))) {
+        return false;
+    }
+    if (request->method == OP_GROUP_ORDER) {
+        audit_request(l->audit, client, tag, name, request);
+    }
+    struct service_request decoded;
+    gateway_request(l->gateway, request, client, tag, LEASE_ROOT, &decoded);
+    service_request(l->service, now_ms, &decoded);
+    return true;
 }
 
 /* Adds the reason to a reply that refuses another cell's message.  The reply may point into

@@ -208,12 +208,11 @@ uint32_t loop_port_in_map(const struct loop *l);
 /* The `access` of a struct routes_handler whose context is the loop. */
 struct route_access loop_route_access(void *context);
 
-/* Returns the name in the client's certificate if that is of a replica of the group, or NULL. */
-const char *loop_group_replica(struct loop *l, uint64_t client);
-
-/* If the request is a replica's read of the group's map, returns the name in its certificate, or
- * else NULL.  Its cell needn't be a member, because a lost cell must be able to learn that. */
-const char *loop_map_reader(struct loop *l, uint64_t client, const struct wire_request *request);
+/* Takes the request and returns true if it is a group order, a group query or a read of the map,
+ * and the client has a replica's certificate that permits it.  The limits of principals and the
+ * setting `identities` don't apply to such a request. */
+bool loop_take_from_replica(struct loop *l, uint64_t now_ms, uint64_t client, uint64_t tag,
+                            const struct wire_request *request);
 
 /* Call before each turn of the service. */
 void loop_run_steward(struct loop *l, uint64_t now_ms, uint64_t wall_ms);

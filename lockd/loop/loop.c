@@ -39,27 +39,18 @@ static void on_client_request(void *context, uint64_t now_ms, uint64_t client,
         loop_confirm_forward(l, client, tag);
         return;
     }
-    /* The limits of principals and the setting `identities` don't apply to another steward. */
-    const bool is_order = request->method == OP_GROUP_ORDER || request->method == OP_GROUP_QUERY;
-    const char *replica =
-        is_order ? loop_group_replica(l, client) : loop_map_reader(l, client, request);
-    if (replica == NULL && loop_identify(l, client, tag, request)) {
+    if ((l->steward != NULL && loop_take_from_replica(l, now_ms, client, tag, request)) ||
+        loop_identify(l, client, tag, request)) {
         return;
     }
-    const char *principal = replica != NULL ? replica : clients_principal(l->clients, client);
-    if (replica == NULL || request->method == OP_GROUP_ORDER) { /* It queries every second. */
-        audit_request(l->audit, client, tag, principal, request);
-    }
-    if (replica == NULL && !loop_admit(l, now_ms, client, tag, principal, request)) {
+    const char *principal = clients_principal(l->clients, client);
+    audit_request(l->audit, client, tag, principal, request);
+    if (!loop_admit(l, now_ms, client, tag, principal, request)) {
         return;
     }
     gateway_request(l->gateway, request, client, tag, principal, &decoded);
     /* An identity has a buffer of its own, even if it has the name of its port. */
     decoded.identified = principal != clients_port_principal(l->clients, client);
-    /* A replica's name may be longer than a principal.  The map has no ACL, so a prefix will do. */
-    if (!is_order && decoded.principal.size > LEASE_PRINCIPAL_MAX) {
-        decoded.principal.size = LEASE_PRINCIPAL_MAX;
-    }
     service_request(l->service, now_ms, &decoded);
 }
 
