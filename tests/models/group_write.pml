@@ -12,7 +12,7 @@
  * Left out: more than one top-level name; acquires that wait; sessions that end.
  *
  * The step `decide` is overtakes() in the code, and `rewind` is refusal_moved() and
- * refusal_paused().
+ * refusal_paused().  The step `withdraw` is withdraw() and refusal_withdrawn().
  *
  * After a refusal, this client waits for all replies and then repeats all writes together.  The
  * library repeats them one by one, and acknowledges a `moved` at once, as the variant
@@ -42,6 +42,7 @@
 #define moved_overtaken 6
 #define overtaker_forgotten 7
 #define moved_acknowledged_early 8
+#define withdrawn_before_later 9
 #include "common.h"
 
 mtype = { RESTING, FROZEN, GIVEN };
@@ -49,12 +50,12 @@ mtype phase = RESTING;
 byte owner, freezes;
 byte executed; /* How many writes have taken effect. */
 
-/* A request's number is a round and a write.  A round ends when the client follows `moved`, and
- * it then acknowledges all numbers of that round. */
-mtype = { UNSENT, SENT, DONE, PAUSED, MOVED };
+/* A request's number is a round and a write.  A round ends when the client follows `moved` or
+ * withdraws a write, and it then acknowledges all numbers of that round. */
+mtype = { UNSENT, SENT, DONE, PAUSED, MOVED, CANCELLED };
 typedef Session {
     byte round;            /* The earlier ones are acknowledged. */
-    mtype outcome[WRITES]; /* DONE, MOVED or 0. */
+    mtype outcome[WRITES]; /* DONE, MOVED, CANCELLED or 0. */
     byte deferred;         /* The set of writes that were paused or moved. */
     bool released          /* Only in a broken variant: the first `moved` is acknowledged. */
 };
@@ -63,6 +64,7 @@ Session session[2];
 /* The client. */
 mtype call[WRITES] = UNSENT;
 byte target, round, reconnects;
+byte last_sent; /* The last write that was sent in this round. */
 bool draining; /* A write was refused, so nothing is sent until all are answered. */
 
 chan requests = [WRITES] of { byte, byte, byte }; /* Cell, round, write. */
@@ -172,7 +174,22 @@ inline rewind(follows)
         call[i] = (call[i] == DONE -> DONE : UNSENT)
     }
     round = round + follows;
+    last_sent = (follows -> 0 : last_sent);
     target = (follows -> 1 - target : target)
+}
+
+/* The client cancels the paused write `w`.  Unless a copy on an old connection was faster, it then
+ * repeats the write under a new number. */
+inline withdraw()
+{
+    if
+    :: session[target].outcome[w] == 0 ->
+        session[target].outcome[w] = CANCELLED;
+        round++;
+        last_sent = 0
+    :: else
+    fi;
+    rewind(false)
 }
 
 inline reconnect()
@@ -197,7 +214,10 @@ end:
     :: d_step { !draining ->
                 find(UNSENT);
                 if
-                :: w < WRITES -> call[w] = SENT; requests ! target, round, w
+                :: w < WRITES ->
+                    call[w] = SENT;
+                    last_sent = (w > last_sent -> w : last_sent);
+                    requests ! target, round, w
                 :: else
                 fi }
     :: d_step { nempty(replies) ->
@@ -215,6 +235,14 @@ end:
                 find(MOVED);
                 r = w < r || IS(paused_sent_elsewhere);
                 rewind(r) }
+    :: d_step { draining && ANSWERED && round < DETOURS && reconnects > 0 ->
+                find(MOVED);
+                r = w;
+                find(PAUSED);
+                if
+                :: w < r && (w == last_sent || IS(withdrawn_before_later)) -> withdraw()
+                :: else
+                fi }
     :: d_step { reconnects < RECONNECTS -> reconnect(); rewind(IS(unanswered_sent_elsewhere)) }
     od
 }
