@@ -6,6 +6,7 @@
 #include "libclient/driver/client.h"
 
 #include <stdalign.h>
+#include <stdio.h>
 #include <string.h>
 
 /* A program built with an older header leaves the padding of its struct as it is. */
@@ -175,6 +176,16 @@ const char *lockd_lock_name(const struct lockd_lock *lock)
 bool lockd_lock_held(const struct lockd_lock *lock)
 {
     return CLIENT_READ(client_of_lock(lock), engine_lock_held(lock), false);
+}
+
+void lockd_lock_refusal(const struct lockd_lock *lock, char *text, size_t size)
+{
+    struct lockd_client *client = client_of_lock(lock);
+    const bool is_locked = client_lock(client);
+    snprintf(text, size, "%s", is_locked ? engine_lock_refusal(lock) : "");
+    if (is_locked) {
+        client_unlock(client);
+    }
 }
 
 uint64_t lockd_lock_token(const struct lockd_lock *lock)

@@ -75,6 +75,7 @@ static enum lockd_rc make_engine(struct lockd_client *client,
         .use = use,
         .notified = notified,
         .notified_context = context,
+        .blocking_done = blocking_done,
     };
     return engine_new(&config, &client->engine);
 }

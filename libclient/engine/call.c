@@ -540,7 +540,7 @@ void call_acknowledge(struct call *c)
 {
     if (is_numbered(c) && c->request.request != 0) {
         acks_add(&c->session->acks, c->request.request);
-        c->request.request = 0;
+        c->request.request = c->withdrawn = 0;
     }
 }
 
@@ -618,6 +618,9 @@ void call_retry_after(struct call *c, uint64_t now_ms, uint64_t least_ms)
 
 void call_tick(struct call *c, uint64_t now_ms)
 {
+    if (c->deadline_ms <= now_ms && c->blocked) {
+        group_explain_wait(c);
+    }
     if (c->deadline_ms > now_ms) {
         assert(c->state == CALL_PAUSED && c->retry_ms <= now_ms);
         if (election_proclaim_too_late(c)) {

@@ -131,10 +131,14 @@ struct call {
     uint64_t retry_ms;    /* While PAUSED: when to send it again. */
     /* For a call in the background: the log slot of its last refusal; 0: none. */
     uint64_t refused_at;
+    /* In a group: the request number that the client has cancelled to retry the command under a
+     * new one; 0: none.  See libclient/group/stall.c. */
+    uint64_t withdrawn;
     uint32_t retries;
     uint32_t refusals; /* The number of backoffs after `moved` or `paused`. */
     uint32_t hops;     /* The number of `moved` redirects since the last `paused`. */
     bool blocked;      /* While PAUSED: it waits for the group's map or in a per-name FIFO. */
+    bool stepped_aside; /* In a group: it has stalled, and left its per-name FIFOs. */
     bool maybe_executed;
     bool fixed_cell; /* In a group: the call stays with its engine's cell, whatever it names. */
     bool too_old;    /* For a read: a replica refused it because its state was too

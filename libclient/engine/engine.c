@@ -370,9 +370,10 @@ void answer_report(struct engine *e, struct answer *a, enum lockd_rc rc)
         JOIN(a->detail, names_cell ? "the cell " : "", names_cell ? e->cell : "",
              names_cell ? ": " : "", e->trouble);
     }
-    if (rc == LOCKD_E_UNAVAILABLE && e != e->entry_engine &&
+    if (rc == LOCKD_E_UNAVAILABLE && (e != e->entry_engine || a->public.epoch != 0) &&
         e->entry_engine->link.state == LINK_READY) {
-        /* Keep the reason at the entry engine, because the subengine may stop searching now. */
+        /* Keep the reason at the entry engine, because the subengine may stop searching now.  A
+         * master's refusal is the reason too, and a synchronous call may have no other report. */
         JOIN(e->entry_engine->trouble, a->detail);
     }
     event_push(e, &a->event);

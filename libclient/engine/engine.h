@@ -118,6 +118,7 @@ struct engine_config {
      * answer without content when a connection ends.  NULL: they are dropped. */
     lockd_done *notified;
     void *notified_context;
+    lockd_done *blocking_done; /* The `done` of the driver's synchronous calls, or NULL. */
 };
 
 /* What is wrong with a list of endpoints, without repeating any of it; NULL: nothing.
@@ -347,6 +348,7 @@ uint64_t engine_session_valid_until_ms(const struct lockd_session *session);
 
 const char *engine_lock_name(const struct lockd_lock *lock);
 bool engine_lock_held(const struct lockd_lock *lock);
+const char *engine_lock_refusal(const struct lockd_lock *lock); /* Valid until the next call. */
 uint64_t engine_lock_token(const struct lockd_lock *lock);
 const char *engine_lock_sequencer(const struct lockd_lock *lock);
 uint64_t engine_lock_valid_until_ms(const struct lockd_lock *lock);

@@ -97,6 +97,7 @@ struct lockd_session {
     struct hash_table lock_names; /* Of struct lock_name. */
     struct cache cache;
     uint32_t requested_lease_ms;        /* The lease that the program asked for. */
+    lockd_is_awaited *is_awaited;       /* The program's option, or NULL. */
     bool wants_cache;                   /* The program asked for a cache. */
     bool is_group_session;              /* This is the program's session in a group of cells. */
     struct group_session group_session; /* Used only if `is_group_session`. */

@@ -374,6 +374,7 @@ struct lockd_session *session_alloc(struct engine *e, uint32_t lease_ms,
     if (options != NULL) {
         s->grace_ms = options->grace_ms > 0 ? options->grace_ms : GRACE_MS_DEFAULT;
         s->wants_cache = options->cache;
+        s->is_awaited = options->is_awaited;
         s->changed = options->changed;
         s->context = options->context;
     }

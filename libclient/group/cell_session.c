@@ -12,7 +12,7 @@
  * program may rely on its locks until the end of the last lease that it was told about.
  *
  * A per-cell session that isn't essential may end without the program noticing.  The calls that
- * it hasn't executed are retried in a new one.
+ * it hasn't executed are retried in a new one, and so is an acquire that waits without a deadline.
  */
 #include "libclient/group/internal.h"
 
@@ -110,6 +110,13 @@ void cell_session_on_opened(struct lockd_session *cs, uint64_t now_ms,
     }
 }
 
+/* Returns whether the call is an acquire or campaign for which the program waits without a
+ * deadline. */
+static bool stands_by(const struct call *c)
+{
+    return c->waits && c->lock != NULL && c->deadline_ms == TIMER_NEVER && !c->cancelling;
+}
+
 void cell_session_on_refused(struct lockd_session *cs, uint64_t now_ms, enum lockd_rc rc,
                              const struct wire_reply *reply)
 {
@@ -126,7 +133,9 @@ void cell_session_on_refused(struct lockd_session *cs, uint64_t now_ms, enum loc
     list_splice(&refused, &cs->queue.unsent);
     while (!list_empty(&refused)) {
         struct call *c = LIST_ELEMENT(refused.next, struct call, at);
-        if (c->kind->must_arrive && c->lock == NULL && c->handle == NULL) {
+        /* After an outage, the cell may be full of sessions that have yet to expire. */
+        const bool waits_on = stands_by(c) && c->retries > 0 && rc == LOCKD_E_OVERLOADED;
+        if (waits_on || (c->kind->must_arrive && c->lock == NULL && c->handle == NULL)) {
             call_retry(c, now_ms);
         } else {
             call_fail(c, now_ms, rc, reply);
@@ -214,13 +223,17 @@ static bool may_strand_release(const struct lockd_session *cs)
 /* Call when a per-cell session has ended.  Moves its calls to a new per-cell session if they can
  * safely be retried.  That is true of reads, unsent commands, lock releases and handle closes.  A
  * release or close is harmless if executed twice, and is still needed if its lock or handle has
- * migrated to another cell. */
+ * migrated to another cell.
+ *
+ * It is also true of an acquire without a deadline.  The ended session may have been granted the
+ * lock, but the program doesn't rely on that grant, and it expires with the session.  The grant
+ * can't migrate to a session that stays alive, or the ended session would have been essential. */
 static void rescue(struct list *calls, uint64_t now_ms)
 {
     for (struct list *at = calls->next, *next; at != calls; at = next) {
         struct call *c = LIST_ELEMENT(at, struct call, at);
-        const bool may_repeat =
-            c->kind->must_arrive || !operation_is(c->request.method, OP_IS_COMMAND);
+        const bool may_repeat = c->kind->must_arrive || stands_by(c) ||
+                                !operation_is(c->request.method, OP_IS_COMMAND);
         next = at->next;
         if (route_name(c).size == 0 || (!may_repeat && call_maybe_received(c))) {
             continue;
@@ -228,7 +241,8 @@ static void rescue(struct list *calls, uint64_t now_ms)
         /* The call will be retried in a new session at the cell.  That session knows nothing of the
          * earlier attempt, and could wrongly report "not executed".  So tell the program now that
          * the outcome is unknown, and continue the call in the background. */
-        if (c->kind->timed_out != NULL && call_abandoned_rc(c, LOCKD_OK) == LOCKD_E_UNKNOWN) {
+        if (c->kind->timed_out != NULL && !stands_by(c) &&
+            call_abandoned_rc(c, LOCKD_OK) == LOCKD_E_UNKNOWN) {
             c->kind->timed_out(c, now_ms);
         }
         route_rescue(c, now_ms);

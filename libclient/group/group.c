@@ -330,6 +330,10 @@ bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *re
         refusal_paused(c, now_ms, reply);
         return true;
     }
+    if (reply_confirms_withdrawal(c, reply)) {
+        refusal_withdrawn(c, now_ms);
+        return true;
+    }
     if (route_retry_leader_write(c, reply)) {
         return true;
     }

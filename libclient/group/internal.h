@@ -193,6 +193,29 @@ bool route_retry_leader_write(struct call *c, const struct wire_reply *reply);
 void refusal_moved(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 /* Handles the error `paused`: retries the call after a backoff. */
 void refusal_paused(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
+/* Handles a reply for which reply_confirms_withdrawal() is true: retries the call as a new
+ * request. */
+void refusal_withdrawn(struct call *c, uint64_t now_ms);
+
+/* ------------------------------------------------------------------- stall.c */
+
+/* Returns whether the reply is the error `paused`, for a reason that may last for an outage. */
+bool reply_stalls(const struct wire_reply *reply);
+/* Returns whether the program can't rely on the order between this call of a session and later
+ * calls: a thread or task is waiting for it, or it runs in the background. */
+bool call_is_independent(const struct call *c);
+/* Call after a reply for which reply_stalls() is true, when the call is detached.  Lets the
+ * session's later commands pass, as far as that keeps the order of pipelined calls. */
+void stall_on_refused(struct call *c);
+/* Call periodically while the engine's cell is unreachable.  Keeps the calls that wait for that
+ * cell from holding up commands to names in other cells. */
+void stall_on_unreachable(struct engine *e);
+/* Call before sending `c`.  If it has let later calls pass and is no longer awaited, times it out
+ * and returns true.  The call may then have been freed. */
+bool stall_ends_abandoned(struct call *c, uint64_t now_ms);
+/* Returns whether the reply shows that the cell will never execute the request number that
+ * stall_on_refused() has cancelled. */
+bool reply_confirms_withdrawal(const struct call *c, const struct wire_reply *reply);
 
 /* ---------------------------------------------------------------- twophase.c */
 
@@ -243,6 +266,9 @@ bool unapplied_concerns_read(const struct call *c, uint64_t now_ms);
  * transaction has committed, but the cell may not have applied it yet, so the command could
  * overtake it.  If the result is true, this function has already paused the call. */
 bool unapplied_delays(struct call *c, uint64_t now_ms);
+/* Call when a call without a session has stalled.  If it is the read for which unapplied_delays()
+ * makes commands wait, only pipelined commands wait from now on. */
+void unapplied_on_stall(const struct call *c);
 /* Call when a group session is being freed.  Clears all pointers to it from the records of
  * committed writes that a cell may not have applied yet (struct unapplied_record). */
 void unapplied_disown(struct group *g, const struct lockd_session *session);
@@ -260,6 +286,18 @@ bool name_fifo_is_single(const struct call *c);
 /* Returns whether the call touches a single top-level name, and a later command is queued
  * behind it in that name's FIFO. */
 bool name_fifo_has_later(const struct call *c);
+/* Returns whether the call is queued in its FIFOs, and is the first in all of them. */
+bool name_fifo_is_first(const struct call *c);
+/* Returns the first call of a FIFO in which `c` is queued behind it, or NULL if there is none. */
+const struct call *name_fifo_blocker(const struct call *c);
+/* Returns whether the call is first in its FIFOs, and is a cross-cell transaction or has one queued
+ * behind it.  Commands to other top-level names may then have to wait for the call. */
+bool name_fifo_holds_up_other_names(const struct call *c);
+/* Returns whether the cell may have received another command that shares a FIFO with `c`. */
+bool name_fifo_has_in_flight(const struct call *c);
+/* Removes the call from the FIFOs in which it is queued, and wakes the calls that are now first in
+ * them. */
+void name_fifo_leave(struct call *c);
 /* Resumes the session's oldest unfinished command to this top-level name, if route_block() has
  * paused it. */
 void name_fifo_wake(struct group *g, struct lockd_session *session, uint64_t top_hash);

@@ -243,6 +243,7 @@ void group_tick(struct engine *entry_engine, uint64_t now_ms)
             g->unreachable = e;
             group_reroute(e, now_ms);
             g->unreachable = NULL;
+            stall_on_unreachable(e);
         }
     }
 }

@@ -13,7 +13,8 @@
  *     all commands from some point on, which keeps their order.
  *   - A refusal ends the confirmation, and the commands are retried one at a time.
  *
- * An acquire that may wait leaves its FIFO when it is sent, since its reply may never arrive.
+ * An acquire that may wait leaves its FIFO when it is sent, since its reply may never arrive.  A
+ * call that stalls may leave too (stall.c).
  *
  * The cells don't order a cross-cell transaction relative to the session's other commands.
  * Such a transaction is therefore in the FIFO of each of its top-level names, and is sent alone
@@ -186,9 +187,7 @@ void name_fifo_wake(struct group *g, struct lockd_session *session, uint64_t top
     wake(fifo != NULL ? first_of(fifo) : NULL);
 }
 
-/* Removes the call from the FIFOs in which it is queued, and wakes the calls that are now first in
- * them. */
-static void leave(struct call *c)
+void name_fifo_leave(struct call *c)
 {
     if (!is_in_fifos(c)) {
         return;
@@ -205,7 +204,8 @@ static void leave(struct call *c)
 
 void name_fifo_join(struct call *c)
 {
-    leave(c);
+    name_fifo_leave(c);
+    c->stepped_aside = false;
     for (uint32_t i = 0; i < c->fifo_entries_count; i++) {
         list_push_back(&c->fifo_entries[i].fifo->calls, &c->fifo_entries[i].at);
     }
@@ -213,7 +213,7 @@ void name_fifo_join(struct call *c)
 
 void name_fifo_detach(struct call *c)
 {
-    leave(c);
+    name_fifo_leave(c);
     for (uint32_t i = 0; i < c->fifo_entries_count; i++) {
         struct name_fifo *fifo = c->fifo_entries[i].fifo;
         if (--fifo->references == 0) {
@@ -247,20 +247,39 @@ static bool may_follow(const struct call *c, const struct call *before)
            before->state == CALL_SENT && before->engine == c->engine && !before->maybe_executed;
 }
 
-static bool is_first_of_all(const struct call *c)
+const struct call *name_fifo_blocker(const struct call *c)
 {
-    for (uint32_t i = 0; i < c->fifo_entries_count; i++) {
+    for (uint32_t i = 0; is_in_fifos(c) && i < c->fifo_entries_count; i++) {
         if (first_of(c->fifo_entries[i].fifo) != c) {
-            return false;
+            return first_of(c->fifo_entries[i].fifo);
         }
     }
-    return true;
+    return NULL;
+}
+
+bool name_fifo_is_first(const struct call *c)
+{
+    return is_in_fifos(c) && name_fifo_blocker(c) == NULL;
+}
+
+bool name_fifo_holds_up_other_names(const struct call *c)
+{
+    if (!name_fifo_is_first(c)) {
+        return false;
+    }
+    const struct name_fifo *fifo = c->fifo_entries[0].fifo;
+    for (struct list *at = fifo->calls.next; at != &fifo->calls; at = at->next) {
+        if (!name_fifo_is_single(call_at(fifo, at))) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool name_fifo_admits(struct call *c)
 {
     if (!name_fifo_is_single(c)) {
-        return !is_in_fifos(c) || is_first_of_all(c);
+        return name_fifo_blocker(c) == NULL;
     }
     const struct name_fifo_entry *entry = &c->only_fifo_entry;
     const struct call *before = call_at(entry->fifo, entry->at.prev);
@@ -275,7 +294,7 @@ bool name_fifo_admits(struct call *c)
         call_acknowledge(c);
     }
     if (c->waits) {
-        leave(c);
+        name_fifo_leave(c);
     } else if (name_fifo_engine(c) == c->engine) {
         wake(call_at(entry->fifo, entry->at.next));
     }
@@ -319,18 +338,23 @@ static void give_up_if_blocking(const struct call *first, struct call *later, ui
     }
 }
 
-/* Returns whether the FIFO holds another command that the cell may already have received.  Only
- * commands of the same per-cell session as `c` count.  If that command and `c` are waiting for each
- * other, also breaks the deadlock. */
-static bool has_other_in_flight(const struct name_fifo *fifo, const struct call *c,
-                                uint64_t now_ms)
+/* Returns another command in the FIFO that the cell may already have received, or NULL.  Only
+ * commands of the same per-cell session as `c` count. */
+static struct call *other_in_flight(const struct name_fifo *fifo, const struct call *c)
 {
     for (struct list *at = fifo->calls.next; at != &fifo->calls; at = at->next) {
         struct call *other = call_at(fifo, at);
         if (other->session == c->session && other != c && call_maybe_received(other)) {
-            if (first_of(fifo) == c) {
-                give_up_if_blocking(c, other, now_ms);
-            }
+            return other;
+        }
+    }
+    return NULL;
+}
+
+bool name_fifo_has_in_flight(const struct call *c)
+{
+    for (uint32_t i = 0; is_in_fifos(c) && i < c->fifo_entries_count; i++) {
+        if (other_in_flight(c->fifo_entries[i].fifo, c) != NULL) {
             return true;
         }
     }
@@ -347,7 +371,11 @@ void name_fifo_renumber(struct call *c, uint64_t now_ms)
     const uint32_t count = is_in_fifos(c) ? c->fifo_entries_count : 0;
     bool keeps_number = c->maybe_executed;
     for (uint32_t i = 0; i < count; i++) {
-        keeps_number = has_other_in_flight(c->fifo_entries[i].fifo, c, now_ms) || keeps_number;
+        struct call *other = other_in_flight(c->fifo_entries[i].fifo, c);
+        keeps_number = keeps_number || other != NULL;
+        if (other != NULL && first_of(c->fifo_entries[i].fifo) == c) {
+            give_up_if_blocking(c, other, now_ms);
+        }
     }
     if (keeps_number) {
         return;

@@ -159,6 +159,9 @@ static void try_later(struct call *c, uint64_t now_ms, const struct wire_reply *
     const uint64_t margin_ms = reply_margin_ms(c, now_ms);
     const bool continues = c->kind->must_arrive || c->maybe_executed;
     call_explain_refusal(c, reply->message);
+    if (c->answer != NULL) {
+        c->answer->public.epoch = reply->epoch; /* Shows the program that a master has answered. */
+    }
     if (c->refusals > SHORT_PAUSES) {
         group_refresh_map(c->engine);
     }
@@ -244,6 +247,20 @@ void refusal_paused(struct call *c, uint64_t now_ms, const struct wire_reply *re
             return;
         }
     }
+    if (reply_stalls(reply)) {
+        stall_on_refused(c);
+    }
     name_fifo_renumber(c, now_ms);
     try_later(c, now_ms, reply);
+}
+
+void refusal_withdrawn(struct call *c, uint64_t now_ms)
+{
+    call_detach(c);
+    c->maybe_executed = false;
+    call_acknowledge(c);
+    location_on_refused(c);
+    if (!ends_here(c, now_ms)) {
+        group_enqueue(c, /* front= */ false);
+    }
 }

@@ -181,10 +181,11 @@ void group_enqueue(struct call *c, bool front)
 {
     const struct engine *from = c->engine;
     from->group->changed = true;
-    if (c->answer != NULL) {
-        /* Clear the text of the last refusal, since the call may now fail for a different
-         * reason. */
+    /* Clear the text of the last refusal, since the call may now fail for a different reason.  A
+     * release is retried until its very deadline, so it keeps the text while it stays connected. */
+    if (c->answer != NULL && !(c->kind->must_arrive && from->link.state == LINK_READY)) {
         c->answer->detail[0] = 0;
+        c->answer->public.epoch = 0;
     }
     if (!must_stay(c)) {
         /* If the call can't be moved to the right cell's queue now, it is sent to the cell that it
@@ -261,7 +262,7 @@ bool group_admits(struct call *c, uint64_t now_ms)
         group_enqueue(c, /* front= */ false);
         return false;
     }
-    if (unapplied_delays(c, now_ms)) {
+    if (stall_ends_abandoned(c, now_ms) || unapplied_delays(c, now_ms)) {
         return false;
     }
     if (c->session != NULL && now_ms < c->session->cell_session.quiet_until_ms &&

@@ -186,7 +186,7 @@ void group_tick(struct engine *entry_engine, uint64_t now_ms);
  * call to the client's connection and session at that cell. */
 void group_enqueue(struct call *c, bool front);
 /* Returns whether this call, which is first in its send queue, may be sent now.  If not, this
- * function has already paused the call or moved it to another queue. */
+ * function has already paused or ended the call, or moved it to another queue. */
 bool group_admits(struct call *c, uint64_t now_ms);
 
 /* ---------------------------------------------------------------- name_fifo.c */
@@ -197,6 +197,12 @@ void name_fifo_detach(struct call *c);
 /* Appends the call to the FIFO of each top-level name that it touches, so that it runs after
  * the session's earlier commands to those names. */
 void name_fifo_join(struct call *c);
+
+/* ------------------------------------------------------------------- stall.c */
+
+/* If the call is queued behind a call that a cell refuses or doesn't answer, writes that cause to
+ * the call's error detail. */
+void group_explain_wait(struct call *c);
 
 /* ----------------------------------------------------------------- twophase.c */
 

@@ -24,7 +24,8 @@
  *
  * As a result, if a message between masters is lost, a watch may see two of a session's cross-cell
  * transactions on unrelated names in the opposite order.  Another client's reservation of the
- * barrier's name also delays the barrier, and so the command that waits for it.
+ * barrier's name also delays the barrier.  If the barrier stalls (stall.c), only pipelined commands
+ * continue to wait for it, so a watch may also see another command before the transaction.
  */
 #include "libclient/group/internal.h"
 
@@ -61,6 +62,7 @@ struct unapplied_record {
     /* Another write was recorded after the read in `barrier` started.  The reply to that read won't
      * prove that the newer write has been applied. */
     bool has_newer;
+    bool stalled; /* The read in `barrier` waits for a reservation whose decision is overdue. */
     size_t size;
     char name[]; /* The deepest common ancestor of the written names; `size` bytes long. */
 };
@@ -150,6 +152,7 @@ static void on_barrier_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc)
     const uint64_t top_hash = r->top_hash;
     (void)now_ms;
     r->barrier = NULL;
+    r->stalled = false;
     if (rc == LOCKD_OK && !r->has_newer) {
         hash_table_remove(&g->unapplied.records, &r->link, top_hash);
         free(r);
@@ -195,6 +198,15 @@ static void begin_barrier(struct unapplied_record *r, uint64_t now_ms)
         r->has_newer = false;
         list_remove(&r->at);
         call_begin(r->barrier, now_ms + BARRIER_MS);
+    }
+}
+
+void unapplied_on_stall(const struct call *c)
+{
+    if (c->kind == &barrier_kind) {
+        struct unapplied_record *r = c->barrier_for;
+        r->stalled = true;
+        name_fifo_wake(r->group, r->session, r->top_hash);
     }
 }
 
@@ -300,7 +312,7 @@ bool unapplied_delays(struct call *c, uint64_t now_ms)
         g->unapplied.records.count > 0 && name_fifo_is_single(c) && !c->maybe_executed
             ? find(g, key_of(group_session_of(c), route_name(c)))
             : NULL;
-    if (r == NULL) {
+    if (r == NULL || (r->stalled && call_is_independent(c))) {
         return false;
     }
     begin_barrier(r, now_ms);
@@ -309,11 +321,16 @@ bool unapplied_delays(struct call *c, uint64_t now_ms)
     } else {
         call_retry(c, now_ms);
     }
-    if (c->answer != NULL) {
+    if (c->answer != NULL && !r->stalled) {
+        JOIN(c->answer->detail, "the cell ", c->engine->cell,
+             " hasn't confirmed that it has applied this session's previous transaction, so the "
+             "request was not executed");
+    } else if (c->answer != NULL) {
         JOIN(c->answer->detail, "the cell ", c->engine->cell,
              " has reserved names near the writes of this session's previous transaction, so "
              "the request was not executed; `lockctl status` there shows which cell it is "
              "waiting for");
+        c->answer->public.epoch = c->engine->link.epoch;
     }
     return true;
 }

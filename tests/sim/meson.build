@@ -34,6 +34,7 @@ simulator_sources = files(
   'group/ops.c', 'group/relays.c', 'group/restore.c', 'group/rounds.c', 'group/run.c',
   'group/scaling.c', 'group/tcp.c', 'group/txns.c', 'group/users.c', 'group/watchers.c',
   'group/stewards.c',
+  'group/stalls.c',
 )
 locksim_exe = executable('locksim', simulator_sources, gateway_sources,
   include_directories: root, dependencies: [jansson, sqlite, argp],

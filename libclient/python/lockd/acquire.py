@@ -11,10 +11,11 @@ from typing import Any, List, Optional, Sequence, Tuple
 from lockd._native import ffi, lib
 from lockd.core import (ANSWERED, Deadline, NeedSession, Owned, Pause, Session, Steps, Within,
                         is_safe, log, make_parents)
-from lockd.errors import (Conflict, Error, Invalid, LockLost, OutcomeUnknown, Unsupported,
-                          WaitEnded, answer_error, is_unsupported, reaches_quota, text_of)
+from lockd.errors import (Conflict, Error, Invalid, LockLost, OutcomeUnknown, Unavailable,
+                          Unsupported, WaitEnded, answer_error, is_unsupported, reaches_quota,
+                          text_of)
 from lockd.names import full_name, path_in_cell
-from lockd.options import milliseconds
+from lockd.options import WHY_MAX, milliseconds
 from lockd.written import Written
 
 PLACES_MAX = 10_000
@@ -198,10 +199,11 @@ def _request(options: LockOptions, parents: bool, session: Session, deadline: De
             owned.free()
 
 
-def release(locks: Sequence[Lock], deadline: Deadline) -> Steps[Optional[LockLost]]:
-    """Gives locks back.  Returns why one may have been lost before; None: all were held till now.
-    After the deadline, the releases continue in the background."""
-    problem, waiting = None, [(lock, lock.valid_for > 0) for lock in locks]
+def release(locks: Sequence[Lock], deadline: Deadline) -> Steps[Optional[Error]]:
+    """Gives locks back.  Returns why one may have been lost before, or else why a cell refuses to
+    release one, or None.  After the deadline, the releases continue in the background."""
+    problem: Optional[Error] = None
+    waiting = [(lock, lock.valid_for > 0) for lock in locks]
     try:
         while waiting:
             (lock, was_valid), left = waiting[-1], deadline.left
@@ -212,10 +214,24 @@ def release(locks: Sequence[Lock], deadline: Deadline) -> Steps[Optional[LockLos
             waiting.pop()
             if not was_valid and answer.rc != lib.LOCKD_OK:
                 problem = lost(lock.name, lock.session.was_ended)
+            elif answer.rc == lib.LOCKD_E_UNKNOWN:
+                problem = problem or _not_released(lock)
     finally:
         for lock, _ in waiting:
             give_up(lock)
     return problem
+
+
+def _not_released(lock: Lock) -> Optional[Error]:
+    """None if no cell has answered, because the lock then ends with the lease at the latest."""
+    why = ffi.new("char[]", WHY_MAX)
+    lib.lockd_lock_refusal(lock.owned.pointer, why, WHY_MAX)
+    if not text_of(why):
+        return None
+    error = Unavailable(f"{lock.name}: the lock is not released yet ({text_of(why)}); the release "
+                        "continues in the background")
+    log(logging.WARNING, "%s", error)  # The end of a block doesn't raise it.
+    return error
 
 
 def give_up(lock: Lock) -> None:

@@ -212,6 +212,7 @@ def open_session(client: Owned, given: Options, state_note: Any, deadline: Deadl
     options.changed = ffi.addressof(lib, "note_state")
     options.context = state_note
     options.cache = bool(given.cache)
+    options.is_awaited = ffi.addressof(lib, "note_is_awaited")
     owned, session = Owned(client), ffi.new("struct lockd_session **")
 
     def start(note: Any) -> Any:

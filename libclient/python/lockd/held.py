@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import os
 import threading
@@ -10,7 +11,7 @@ from types import TracebackType
 from typing import Callable, Optional, Sequence, Type, TypeVar
 
 from lockd import acquire, core, waiting
-from lockd.errors import LockLost
+from lockd.errors import LockLost, Unavailable
 from lockd.grant import Grant, Grants, Holding
 from lockd.threads import Link
 from lockd.values import Content, content_of
@@ -66,16 +67,19 @@ class Block(Holding):
     def release(self) -> None:
         """Gives the lock back.
 
-        Raises: LockLost if it was lost meanwhile."""
-        locks, problem = self._leave_all()
+        Raises: LockLost if it was lost meanwhile, and Unavailable if a cell of a group refuses the
+        release until the timeout."""
+        locks, lost = self._leave_all()
+        problem = None
         if locks:
             try:
                 deadline = core.Deadline(self._link.options.timeout)
-                problem = self._link.run(acquire.release(locks, deadline)) or problem
+                problem = self._link.run(acquire.release(locks, deadline))
             except BaseException:  # A signal may have come before it began.
                 for lock in locks:
                     acquire.give_up(lock)
                 raise
+        problem = lost or problem
         if problem is not None:
             raise problem
 
@@ -83,7 +87,8 @@ class Block(Holding):
         """Raises: LockLost."""
         ended = self._ended()
         if ended is not None:
-            self.release()  # Raises LockLost, unless it was released before.
+            with contextlib.suppress(Unavailable):
+                self.release()  # Raises LockLost, unless it was released before.
             raise ended._loss()
         for held in self._members:
             held._in_block = True
@@ -98,6 +103,8 @@ class Block(Holding):
         except LockLost as lost:
             if error is None or (isinstance(error, Exception) and not isinstance(error, LockLost)):
                 raise lost from error
+        except Unavailable:
+            pass  # The block's work is done, and the exception would invite a retry.
 
 
 class Held(Grant, Block):

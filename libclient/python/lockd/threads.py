@@ -86,6 +86,14 @@ class Calls:
                 break
         return self._answers
 
+    def wait_or_give_up(self) -> List[Any]:
+        """Like wait().  After an interruption, the thread's next calls won't overtake these."""
+        try:
+            return self.wait()
+        except BaseException:
+            lib.inbox_abandon(self._inbox.pointer)
+            raise
+
     def abandon(self) -> None:
         """Ends the wait, also from another thread.  Only for calls that change nothing."""
         self._wake = self._inbox.waker()  # Kept, because freeing it would withdraw its news.
@@ -237,7 +245,7 @@ class Link:
     def _call(self, begins: Sequence[Begin]) -> List[Any]:
         calls = Calls(begins)
         if not (begins and isinstance(begins[0], Read)):
-            return calls.wait()
+            return calls.wait_or_give_up()
         try:
             self._reads.add(calls)
             if self.closed:

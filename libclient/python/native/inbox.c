@@ -23,6 +23,7 @@ struct note {
     struct inbox *inbox;
     bool waits;    /* The note is in the inbox. */
     bool one_time; /* Taking the note frees it. */
+    bool abandoned; /* Atomic. */
     struct news news;
     struct inbox *source; /* The inbox whose news this note announces, or NULL. */
     struct list at_source;
@@ -38,6 +39,7 @@ struct inbox {
     unsigned owners; /* References: Python's, and one for each note and announcer. */
     unsigned lines;  /* Log lines that wait. */
     bool left;       /* Python has freed the inbox, and fetches nothing more. */
+    bool abandoned;  /* Atomic. */
     pid_t pid;
 };
 
@@ -279,6 +281,23 @@ void note_answer(void *context, const struct lockd_answer *answer)
     if (left) { /* The wait was interrupted. */
         note_free(note);
     }
+}
+
+void note_abandon(struct note *note)
+{
+    __atomic_store_n(&note->abandoned, true, __ATOMIC_RELEASE);
+}
+
+void inbox_abandon(struct inbox *inbox)
+{
+    __atomic_store_n(&inbox->abandoned, true, __ATOMIC_RELEASE);
+}
+
+bool note_is_awaited(void *context)
+{
+    const struct note *note = context;
+    return !__atomic_load_n(&note->abandoned, __ATOMIC_ACQUIRE) &&
+           !__atomic_load_n(&note->inbox->abandoned, __ATOMIC_ACQUIRE);
 }
 
 void note_state(void *context, struct lockd_session *session, enum lockd_state state)

@@ -55,8 +55,14 @@ struct note *note_new(struct inbox *inbox, uint64_t tag); /* NULL: out of memory
 /* Frees a note.  Call it only when the library no longer has the note.  Takes NULL. */
 void note_free(struct note *note);
 
+/* Record that Python no longer waits for the answer of one note, or of any note of an inbox.  The
+ * answer still arrives. */
+void note_abandon(struct note *note);
+void inbox_abandon(struct inbox *inbox);
+
 /* The callbacks of lockd.h.  `context` is a note. */
 void note_answer(void *context, const struct lockd_answer *answer);
+bool note_is_awaited(void *context);
 void note_state(void *context, struct lockd_session *session, enum lockd_state state);
 void note_ready(void *context, struct lockd_watch *watch);
 void note_leader(void *context, struct lockd_observer *observer,

@@ -43,7 +43,8 @@ static void open_session(struct user *u, struct seat *seat)
         .grace_ms = (uint32_t)draw_between(g, 1000, GRACE_MS_MAX),
         .changed = on_changed,
         .context = op,
-        .cache = seat->caches};
+        .cache = seat->caches,
+        .is_awaited = stalls_option(seat)};
     op_begun(op, engine_session_open(u->engine, user_now_ms(u), &options, op->timeout_ms,
                                      op_done, op, &seat->session));
 }
@@ -141,6 +142,11 @@ static void on_hold_call(struct op *op, const struct lockd_answer *answer)
         return; /* The hold or its session was freed meanwhile. */
     }
     h->op = NULL;
+    if (answer->rc == LOCKD_E_UNKNOWN && op->timeout_ms == LOCKD_FOR_EVER && !op->cancelled &&
+        g->plan.starve_ppm == 0 && !op->seat->closing &&
+        engine_session_state(op->seat->session) < LOCKD_EXPIRED) {
+        op_fail(op, "liveness", "stops waiting although its session lives");
+    }
     if (answer->rc != LOCKD_OK || h->ending) {
         free_hold(op->user, h);
         return;
@@ -339,6 +345,7 @@ void holds_act(struct user *u, struct seat *seat, enum work workload)
     } else if (h->op != NULL) {
         if (h->lock != NULL && !h->ending && draw_percent(g, 10)) {
             world_trace(&g->world, WORLD_CLIENT + u->index, "cancels", "%" PRIu64, h->op->id);
+            h->op->cancelled = true;
             (void)engine_acquire_cancel(h->lock, user_now_ms(u));
         } else if (draw_percent(g, 3)) {
             h->op->may_linger = true;

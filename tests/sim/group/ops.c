@@ -182,7 +182,7 @@ void op_done(void *context, const struct lockd_answer *answer)
     if (op->rc == LOCKD_OK && op->effects != op->writes) {
         op_fail(op, "once", "has not taken effect as reported");
     }
-    if (op->rc == LOCKD_OK && op->overtaken && !op->unordered) {
+    if (op->rc == LOCKD_OK && op->overtaken && !op->unordered && !stalls_is_awaited(op)) {
         op_fail(op, "order", "took effect after a later write of its session");
     }
 }

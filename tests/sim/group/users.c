@@ -419,6 +419,7 @@ uint32_t users_in_txn(struct group *g)
 
 void users_work(struct group *g)
 {
+    stalls_start(g);
     for (uint32_t i = 0; i < g->plan.users; i++) {
         group_after(g, draw_below(g, g->plan.think_us_max),
                     (struct event){.run = on_think, .a = i});

@@ -8,6 +8,7 @@
  *     answers.c   checks answers and caches against the ledger
  *     copies.c    writes an ACL, and checks the cells' copies
  *     holds.c     sessions, locks, elections and handles, and what a client assumes of them
+ *     stalls.c    checks that a call that waits for a reservation holds up no other thread
  *     watchers.c  watches and observers
  */
 #ifndef TESTS_SIM_GROUP_USERS_H
@@ -139,6 +140,7 @@ struct op {
     struct hold *hold;
     struct txn *txn; /* Owned. */
     uint64_t begun_us, ended_us;
+    uint64_t unobstructed_us; /* Since when the call's name has been available, or 0. */
     int timeout_ms;
     bool settled; /* The group was free of faults when the call began. */
     bool over;
@@ -152,6 +154,7 @@ struct op {
     /* Later writes may overtake this call, because a client that doesn't know of the group
      * pipelines them behind it. */
     bool unordered;
+    bool cancelled;                      /* The program has cancelled the acquire. */
     bool contends;                       /* The call may have to wait for transactions. */
     uint64_t if_generation, if_instance; /* The write's conditions, or WIRE_ANY. */
     struct node *guard;
@@ -323,6 +326,16 @@ bool holds_closed_lately(const struct group *g, uint32_t process);
  * each until it returns NULL, which means that the cells have none left. */
 const char *holds_give_up(struct group *g);
 const char *holds_close_sessions(struct group *g);
+
+/* ---------------------------------------------------------------- stalls.c */
+
+void stalls_start(struct group *g);
+
+/* Returns the option `is_awaited` for the seat's session. */
+lockd_is_awaited *stalls_option(const struct seat *seat);
+
+/* Returns whether a thread waits for the call, so that later calls may overtake it. */
+bool stalls_is_awaited(const struct op *op);
 
 /* -------------------------------------------------------------- watchers.c */
 

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import inspect
 import logging
 import sys
@@ -13,7 +14,7 @@ from typing import Any, Optional, Sequence, Type, TypeVar
 
 from lockd import acquire, core
 from lockd.aio.loop import Link
-from lockd.errors import LockLost
+from lockd.errors import LockLost, Unavailable
 from lockd.grant import Grant, Grants, Holding
 from lockd.values import Content, content_of
 
@@ -65,11 +66,14 @@ class Block(Holding):
     async def release(self) -> None:
         """Gives the lock back.
 
-        Raises: LockLost if it was lost meanwhile, and Invalid if its event loop has ended."""
-        locks, problem = self._leave_all()
+        Raises: LockLost if it was lost meanwhile, Unavailable if a cell of a group refuses the
+        release until the timeout, and Invalid if its event loop has ended."""
+        locks, lost = self._leave_all()
+        problem = None
         if locks:
             deadline = core.Deadline(self._link.options.timeout)
-            problem = await self._link.run(acquire.release(locks, deadline)) or problem
+            problem = await self._link.run(acquire.release(locks, deadline))
+        problem = lost or problem
         if problem is not None:
             raise problem
 
@@ -84,7 +88,8 @@ class Block(Holding):
         """Raises: LockLost."""
         ended = self._ended()
         if ended is not None:
-            await self.release()  # Raises LockLost, unless it was released before.
+            with contextlib.suppress(Unavailable):
+                await self.release()  # Raises LockLost, unless it was released before.
             raise ended._loss()
         in_generator = _is_in_generator()
         for held in self._members:
@@ -108,6 +113,8 @@ class Block(Holding):
             await self.release()
         except LockLost as problem:
             lost = problem
+        except Unavailable:
+            pass  # The block's work is done, and the exception would invite a retry.
         if lost is None or isinstance(error, LockLost):
             return
         if others:  # The program has cancelled the task, too.

@@ -45,7 +45,8 @@ class Request(RequestBase[B]):
     async def release(self) -> None:
         """Gives the lock back.
 
-        Raises: LockLost if it was lost meanwhile, and Invalid if it wasn't acquired."""
+        Raises: LockLost if it was lost meanwhile, Unavailable if a cell of a group refuses the
+        release until the timeout, and Invalid if it wasn't acquired."""
         await self._to_release().release()
 
     async def __aenter__(self) -> B:

@@ -149,6 +149,7 @@ class Link:
         if self._ended:
             return [Refusal(lib.LOCKD_E_CLOSED) for _ in begins]
         answers: List[Any] = []
+        notes: Dict[int, Any] = {}
         for begin in begins:
             self._last_tag += 1
             note = self.inbox.note(self._last_tag)
@@ -156,12 +157,19 @@ class Link:
             if rc == lib.LOCKD_OK:
                 answer = self.loop.create_future()
                 self._answers[self._last_tag] = answer
+                notes[self._last_tag] = note
                 answers.append(answer)
             else:
                 lib.note_free(note)
                 answers.append(Refusal(rc))
-        return [await answer if isinstance(answer, asyncio.Future) else answer
-                for answer in answers]
+        try:
+            return [await answer if isinstance(answer, asyncio.Future) else answer
+                    for answer in answers]
+        except asyncio.CancelledError:  # The task's next calls must not overtake these.
+            for tag, note in notes.items():
+                if tag in self._answers and not self._ended:  # Otherwise the note may be freed.
+                    lib.note_abandon(note)
+            raise
 
     async def _wait_within(self, step: Within) -> Any:
         def stop_waiting(tag: int) -> None:

@@ -63,7 +63,7 @@ def at_most(seconds: float, deadline: Deadline) -> float:
 def release(held: Optional[Any]) -> Script[None]:
     """For a lock that only saves work, so that its loss does no harm."""
     if held is not None:
-        with contextlib.suppress(LockLost):
+        with contextlib.suppress(LockLost, Unavailable):
             yield held.release()
 
 

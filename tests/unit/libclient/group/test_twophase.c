@@ -446,7 +446,7 @@ static void test_later_write_waits_until_it_is_applied(void **state)
     answer_ok(g, WEST, got(g, WEST, OP_NODE_PUT));
     pass(g, 8000);
     assert_quiet(g);
-    assert_detail(&late, LOCKD_E_UNAVAILABLE, "the cell west has reserved names near");
+    assert_detail(&late, LOCKD_E_UNAVAILABLE, "the cell west hasn't confirmed");
 
     write_to(g, s, "/ls/local/w/ready", NULL);
     const struct wire_request *barrier =
