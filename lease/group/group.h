@@ -96,6 +96,9 @@ struct lease_placement lease_group_placement(const struct lease_state *l, struct
 struct lease_placement lease_group_refusal(const struct lease_state *l,
                                            const struct lease_command *command);
 
+/* Returns true if the session has already executed or acknowledged this request, or waits in it. */
+bool lease_knows_request(const struct lease_state *l, uint64_t session, uint64_t request);
+
 /* Returns the id of a cell in which this session's client needs a second session.  Directories are
  * about to migrate to that cell, and the second session will inherit the client's locks in them.
  * Returns 0 if none is needed; the client may then end any session that it opened for this

@@ -179,6 +179,12 @@ static enum lease_rc deferral_of(const struct lease_state *l, const struct sessi
     return outcome == NULL ? LEASE_PAUSED : outcome->rc == LEASE_MOVED ? LEASE_MOVED : LEASE_OK;
 }
 
+bool lease_knows_request(const struct lease_state *l, uint64_t session, uint64_t request)
+{
+    const struct session *found = session == 0 ? NULL : session_find(l, session);
+    return found != NULL && deferral_of(l, found, request) != LEASE_PAUSED;
+}
+
 /* Returns true if executing `request` would overtake an earlier request of the same session that
  * was paused or redirected.  That can happen when a migration ends in the middle of a client's
  * pipeline of requests.  `rc` is the result that `request` would get on its own. */

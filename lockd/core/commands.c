@@ -352,6 +352,9 @@ void commands_request(struct service *s, const struct service_request *request,
         reply_to(s, request, SERVICE_NOT_MASTER);
         return;
     }
+    if (request->at_root && s->in_group && group_redirects_to_root(s, request, path)) {
+        return;
+    }
     if (s->cell_shortages != 0) {
         const unsigned why = s->cell_shortages & forbidden_by(s, request, path);
         if (why != 0) {

@@ -15,6 +15,7 @@
 #include "lockd/core/group.h"
 
 #include "lockd/core/group_status.h"
+#include "lockd/core/reads.h"
 #include "lockd/core/txn.h"
 
 #include "paxos/base/pure.h"
@@ -41,6 +42,7 @@ struct group_names {
      * switched. */
     char next_names[1 + GROUP_CELLS_MAX][SERVICE_CELL_MAX];
     uint32_t next_count;
+    uint64_t next_root; /* The id of the first cell in that map. */
 };
 
 /* -------------------------------------------------------------------- names */
@@ -77,6 +79,7 @@ static void update_from_report(struct service *s)
     s->sealed = report.seal != 0;
     s->group_membership = report.membership;
     if (s->sealed && group_map_parse(report.map, &next)) {
+        g->next_root = next.cells[0].id;
         copy_name(g->next_names[g->next_count++], next.name);
         for (uint32_t i = 0; i < next.cells_count; i++) {
             copy_name(g->next_names[g->next_count++], next.cells[i].name);
@@ -140,17 +143,25 @@ static uint32_t retry_ms(enum lease_pause pause)
                                                                            : RETRY_MOVING_MS;
 }
 
-static void direct(struct service *s, enum lease_rc rc, const struct lease_placement *placement,
-                   struct service_reply *reply)
+/* Adds directions with the name and the endpoints of the cell `id`, if the map lists it. */
+static struct service_directions *add_directions_to(struct service *s, uint64_t id,
+                                                    struct service_reply *reply)
 {
     const struct group_map *map = lease_group_map(s->state);
-    const uint64_t id =
-        placement->pause == LEASE_PAUSE_UNBOUND ? placement->bind_to : placement->cell;
     const struct group_cell *cell = map == NULL ? NULL : group_cell_by_id(map, id);
     struct service_directions *directions = add_directions(s, reply);
     if (cell != NULL) {
         copy_name(directions->cell_name, cell->name);
+        directions->endpoints = keep_copy(s, cell->endpoints);
     }
+    return directions;
+}
+
+static void direct(struct service *s, enum lease_rc rc, const struct lease_placement *placement,
+                   struct service_reply *reply)
+{
+    struct service_directions *directions = add_directions_to(
+        s, placement->pause == LEASE_PAUSE_UNBOUND ? placement->bind_to : placement->cell, reply);
     if (rc == LEASE_MOVED) {
         directions->cell = placement->cell;
         directions->ticket = placement->ticket;
@@ -198,11 +209,53 @@ void group_direct_command(struct service *s, const struct lease_command *command
     }
 }
 
+/* Returns true if the command writes, reads or locks acl/ or the root directory.  A transaction
+ * can't mix these with other names.  A lock or handle can always be given back where it is. */
+static bool uses_acl_nodes(const struct service *s, const struct service_request *request,
+                           struct bytes path)
+{
+    if (request->op == OP_NODE_TXN) {
+        const struct service_txn *txn = request->txn;
+        const struct service_request *first = txn->then_count > 0 ? txn->then : txn->otherwise;
+        if (!name_path(s, first->name, first->sequential, &path)) {
+            return false;
+        }
+    } else if (!operation_is(request->op, OP_NAMES_NODE) || request->op == OP_LOCK_RELEASE ||
+               request->op == OP_NODE_CLOSE) {
+        return false;
+    }
+    return path.size == 0 || group_is_word(group_top(path), "acl");
+}
+
+bool group_redirects_to_root(struct service *s, const struct service_request *request,
+                             struct bytes path)
+{
+    if (!uses_acl_nodes(s, request, path) ||
+        lease_knows_request(s->state, request->session, request->request)) {
+        return false;
+    }
+    const struct group_map *map = lease_group_map(s->state);
+    struct lease_placement placement = {.rc = LEASE_PAUSED};
+    if (s->group_membership == GROUP_RESTORED) {
+        placement.pause = LEASE_PAUSE_RESTORED;
+    } else if (map == NULL || (s->sealed && s->group->next_root != map->cells[0].id)) {
+        placement.pause = LEASE_PAUSE_SEALED;
+    } else if (map->cells[0].id != s->cell_id) {
+        placement = (struct lease_placement){.rc = LEASE_MOVED, .cell = map->cells[0].id};
+    } else {
+        return false;
+    }
+    struct service_reply *reply = reply_to(s, request, SERVICE_REFUSED);
+    reply->rc = placement.rc;
+    direct(s, placement.rc, &placement, reply);
+    return true;
+}
+
 void group_direct_session(struct service *s, uint64_t session, struct service_reply *reply)
 {
     const uint64_t cell = lease_group_bind_target(s->state, session);
     if (cell != 0) {
-        add_directions(s, reply)->bind = cell;
+        add_directions_to(s, cell, reply)->bind = cell;
     }
 }
 

@@ -46,6 +46,13 @@ void group_direct_pause(struct service *s, enum lease_pause pause, struct servic
  * reply: which cell to ask, or when to retry. */
 void group_direct_command(struct service *s, const struct lease_command *command,
                           struct service_reply *reply);
+
+/* For a command with `at_root`.  If it uses acl/ or the root directory, and this cell isn't the
+ * root cell or may be about to lose that role, replies LEASE_MOVED or LEASE_PAUSED and returns true.
+ * The reply bypasses the log, so a retry of an executed request is exempt. */
+bool group_redirects_to_root(struct service *s, const struct service_request *request,
+                             struct bytes path);
+
 /* If directories are about to migrate, adds their destination cell to a KeepAlive reply.  That asks
  * the client to open a session there, which will inherit its locks. */
 void group_direct_session(struct service *s, uint64_t session, struct service_reply *reply);

@@ -159,6 +159,7 @@ struct service_request {
                              * it must exist. */
     bool ephemeral;         /* NODE_OPEN, LOCK_ACQUIRE. */
     bool parents;           /* PUT, CREATE, NODE_OPEN, LOCK_ACQUIRE: see lease_command. */
+    bool at_root;           /* Commands: see group_redirects_to_root(). */
     bool replace;           /* NODE_OPEN of an ephemeral file: see lease_command. */
     union {                 /* The JSON member "content". */
         struct bytes content; /* PUT, CREATE, NODE_OPEN. */
@@ -358,6 +359,7 @@ struct service_directions {
     enum lease_pause pause;   /* LEASE_PAUSED. */
     struct lease_migrations moves; /* LIST of the root directory. */
     char cell_name[SERVICE_CELL_MAX]; /* Of `cell`; "": not known. */
+    struct bytes endpoints;           /* Of `cell` or `bind`; empty: not known. */
 };
 
 enum service_limit {

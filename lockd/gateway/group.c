@@ -13,6 +13,7 @@ void gateway_put_directions(const struct service_directions *in, struct wire_rep
     out->ticket =
         (struct wire_ticket){.number = in->ticket.number, .secret = in->ticket.secret};
     out->bind = in->bind;
+    out->endpoints = service_wire_text(in->endpoints);
     out->moves = in->moves.count;
     out->given = service_wire_text(in->moves.in_transit);
 }

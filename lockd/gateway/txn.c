@@ -45,6 +45,7 @@ void gateway_take_write(const struct wire_request *in, struct service_request *o
     out->ttl_ms = in->ttl_ms;
     out->sequential = in->sequential;
     out->parents = in->parents;
+    out->at_root = in->at_root;
 }
 
 static void take_operation(const struct wire_request *in, struct service_request *out)

@@ -67,6 +67,9 @@ WIRE_HOT_TABLE(static, read_level,
 #define GROUP_EPOCH                                                                            \
     WIRE_FIELD(NUMBER, group_epoch, "group_epoch", OPTIONAL,                                   \
                "In a group: the epoch of this cell's map.")
+#define ENDPOINTS(of)                                                                          \
+    WIRE_FIELD(TEXT, endpoints, "endpoints", OPTIONAL,                                         \
+               "The client addresses of the cell in " of ", separated by commas.")
 /* The last rows of most results.  No result has `cell` or `ticket`, and only a KeepAlive's result
  * has `bind`. */
 #define POSITION_AND_GROUP POSITION(REQUIRED), GROUP_EPOCH
@@ -157,7 +160,8 @@ const struct wire_table wire_error_data_table = WIRE_TABLE(
     WIRE_FIELD(NUMBER, refused_place, "place", LENIENT,
                "The index, from 0, of the condition or operation that caused the error.",
                WIRE_WITH(refused_part.size)),
-    WIRE_INCLUDE(directions, "cell", LENIENT, "Directions to another cell of the group."));
+    WIRE_INCLUDE(directions, "cell", LENIENT, "Directions to another cell of the group."),
+    ENDPOINTS("`cell` or `bind`"));
 
 /* --------------------------------------------------------------------- nodes */
 
@@ -233,7 +237,7 @@ WIRE_HOT_TABLE(static, session_keepalive,
     WIRE_ROWS(LEASE, CACHE_LEASE, POSITION(REQUIRED),
               WIRE_FIELD(HEX, bind, "bind", OPTIONAL,
                          "In a group: the cell to which the client must bind the session."),
-              GROUP_EPOCH));
+              GROUP_EPOCH, ENDPOINTS("`bind`")));
 
 static const struct wire_table session_list =
     WIRE_TABLE(WIRE_FIELD(INLINE, sessions, "sessions", REQUIRED, "One page of sessions.",

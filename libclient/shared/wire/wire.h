@@ -181,6 +181,7 @@ struct wire_request {
     bool sequential;
     bool ephemeral;
     bool parents; /* Also create the missing directories above a new node. */
+    bool at_root; /* In a group: only the root cell may execute it on acl/ or the root. */
     bool replace; /* NODE_OPEN: take over an existing ephemeral file, and write `content`. */
     uint64_t if_generation; /* WIRE_ANY: no condition.  NODE_SET_ACL: the ACL generation. */
     uint64_t if_instance;   /* WIRE_ANY: no condition. */
@@ -448,6 +449,7 @@ struct wire_reply {
     uint64_t group_epoch;      /* With every position: of this cell's map. */
     struct wire_ticket ticket; /* MOVED: for group.take at that cell, before the retry. */
     uint64_t bind; /* SESSION_KEEPALIVE, PAUSED: the cell to which the session is to be bound. */
+    struct wire_text endpoints; /* Of `cell` or `bind`, as in the map; empty: not known. */
     /* NODE_LIST of the root: a counter of the migrations to and from this cell, and a name that
      * has left this cell but may not have arrived at its destination. */
     uint64_t moves;

@@ -145,7 +145,7 @@ static inline const char *wire_op_name(enum operation method)
     PARAM_SESSION_KEY(presence, "The key that session.open returned.", WIRE_FLAG(has_session), \
                       WIRE_WITH(has_session), .not_in_operation = true)
 
-/* The parameters with which a session's command is executed at most once. */
+/* The parameters of every command, mainly those with which it is executed at most once. */
 #define PARAMS_COMMAND(presence)                                                               \
     PARAM_SESSION(presence),                                                                   \
         WIRE_FIELD(NUMBER, request, "request", presence,                                       \
@@ -154,7 +154,10 @@ static inline const char *wire_op_name(enum operation method)
         WIRE_FIELD(CUSTOM, ack_floor, "ack", LENIENT,                                          \
                    "[floor, [first, last], ...]: requests whose outcomes may be forgotten.",   \
                    WIRE_WITH(has_session), .print_when = wire_has_ack,                         \
-                   .codec = &wire_ack_codec, .take = wire_take_ack, .not_in_operation = true)
+                   .codec = &wire_ack_codec, .take = wire_take_ack, .not_in_operation = true), \
+        WIRE_FIELD(BOOL, at_root, "at_root", OPTIONAL,                                         \
+                   "In a group: for acl or the root, answer moved except in the root cell.",   \
+                   .not_in_operation = true)
 
 /* The two forms of a struct wire_guard.  The copy between threads finds the guard's name in the
  * first row, whichever form the guard has. */
