@@ -273,10 +273,40 @@ static bool gives_up(struct mover *m)
     return omits;
 }
 
+static void on_new_root_seen(struct mover *m)
+{
+    const struct peer *old_root = mover_peer(m, m->in_force.map.cells[0].id);
+    if (m->report.acls_digest == old_root->cell.report.acls_digest) {
+        mover_list_copies(m, on_copies);
+    } else {
+        mover_retry(m, "the ACLs of %.*s keep changing", SHOWN(old_root->cell.name));
+    }
+}
+
+static void on_old_root_seen(struct mover *m)
+{
+    mover_send(m, mover_peer(m, m->change.target.map.cells[0].id),
+               (struct group_order){.step = GROUP_LOOK}, on_new_root_seen);
+}
+
+/* A root cell that is about to leave accepts changes of the ACLs until it is sealed.  Those changes
+ * would be lost unless its successor has them. */
+static void on_all_sealed(struct mover *m)
+{
+    const struct group_map *old = &m->in_force.map;
+    if (old->cells_count > 0 && old->cells[0].id != m->change.target.map.cells[0].id &&
+        is_in_change(m, old->cells[0].id)) {
+        mover_send(m, mover_peer(m, old->cells[0].id), (struct group_order){.step = GROUP_LOOK},
+                   on_old_root_seen);
+    } else {
+        mover_list_copies(m, on_copies);
+    }
+}
+
 static void seal_next(struct mover *m)
 {
     if (m->change.next == m->change.count) {
-        mover_list_copies(m, on_copies);
+        on_all_sealed(m);
         return;
     }
     struct peer *peer = m->change.peers[m->change.next];
