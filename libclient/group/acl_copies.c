@@ -6,6 +6,9 @@
  * Each cell checks rights against its own copy of the ACLs.  After a client changes an ACL, it uses
  * its own rights to update the other cells' copies.  Each cell gets a separate copier
  * (acl_copier.c), so that a cell that is down doesn't delay a revocation in the others.
+ *
+ * The masters copy too (lockd/steward/acl_sync.h), but only after a second or two, and not in every
+ * group.  A call that succeeds has changed all cells.
  */
 #include "libclient/engine/internal.h"
 #include "libclient/group/acl_copier.h"
@@ -17,7 +20,7 @@
 
 /* The buffer size for the text that says why copying failed.  The full error message must also have
  * room for the cell's name and for advice on repairing the copies. */
-enum { WHY_MAX = 112 };
+enum { WHY_MAX = 98 };
 
 /* The state of an operation that copies one command's ACL changes to all other cells. */
 struct copies {
@@ -164,7 +167,7 @@ static void explain(struct answer *answer, const char *cell, const char *why)
     JOIN(reason, why);
     JOIN(answer->detail, "written, but ", cell != NULL ? "the cell " : "the other cells",
          cell != NULL ? cell : "", " may lack the change (", reason,
-         "); lockctl group move repairs that");
+         "); the masters or lockctl group move repair that");
     answer->public.rc = LOCKD_E_UNKNOWN;
 }
 

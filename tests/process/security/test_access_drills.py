@@ -149,8 +149,6 @@ def _():
                   "the cell west may lack the change", shown.rpartition("; ")[2])
             assert ok(east.admin("credential", "list", "web")) == ""
             group.restart_killed()
-            assert west_accepts()
-            group.ctl("group", "move")
             wait_for("west to refuse the credential", lambda: not west_accepts())
 
             ok(east.admin("put", "acl/admins", "oops"))

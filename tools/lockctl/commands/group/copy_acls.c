@@ -7,6 +7,9 @@
  * before it sets any node's ACL names, so no node refers to a missing list, and the operator's
  * credential is present before the cell requires it.  Obsolete lists are deleted last.  Every
  * request is safe to repeat, so running it again finishes an interrupted copy.
+ *
+ * A member's master copies the ACLs too (lockd/steward/acl_sync.h).  This code remains for a cell
+ * that is joining, and for masters that run an older build or can't reach the root cell.
  */
 #include "tools/lockctl/commands/group/internal.h"
 
@@ -486,8 +489,9 @@ enum exit_code copy_acls(const struct lockctl *ctl, struct remote *from, struct 
                          bool joining)
 {
     struct acl_sync c = {.ctl = ctl, .from = from, .to = to, .joining = joining};
-    enum exit_code code = read_tree(ctl, from, &c.wanted);
-    code = code != EXIT_DONE ? code : read_tree(ctl, to, &c.found);
+    /* The copies first: a change that another writer copies meanwhile must not be undone. */
+    enum exit_code code = read_tree(ctl, to, &c.found);
+    code = code != EXIT_DONE ? code : read_tree(ctl, from, &c.wanted);
     code = code != EXIT_DONE || !joining ? code : check_joiner(&c);
     code = code != EXIT_DONE ? code : check_principal(&c);
     code = code != EXIT_DONE ? code : delete_nodes(&c, /* in_the_way= */ true);
