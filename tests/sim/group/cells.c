@@ -110,6 +110,7 @@ static void on_command(void *context, const struct lease_at *at,
                                      .order = is_order ? &order : NULL,
                                      .step = is_step ? &step : NULL,
                                      .before = &before});
+    copies_applied(c, is_order ? &order : NULL);
     if (is_order && result->verdict == GROUP_DONE) {
         faults_aim(c, &order);
     }

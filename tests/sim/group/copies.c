@@ -2,6 +2,9 @@
  *
  * Writes of a file below acl/, of which each cell has a copy.  Once a write has succeeded, no
  * member may have the content of a write that had succeeded before that one began.
+ *
+ * The masters' orders never replace a copy by an older write, and make all copies equal without an
+ * operator.
  */
 #include "tests/sim/group/users.h"
 
@@ -57,6 +60,52 @@ void copies_check(struct group *g)
     for (uint32_t i = 0; g->losses == 0 && i < g->plan.cells; i++) {
         check_copy(&g->cells[i]);
     }
+}
+
+void copies_applied(struct cell *c, const struct group_order *order)
+{
+    struct group *g = c->group;
+    const struct group_map *map = lease_group_map(c->state);
+    struct bytes content;
+    struct op *has = read_copy(c, &content) == 0 ? NULL : op_of_content(g, content);
+    const struct op *had = c->copy;
+    c->copy = has;
+    if (has == had || map == NULL || g->losses > 0) {
+        return;
+    }
+    const uint64_t root = map->cells[0].id;
+    if (has != NULL && root == c->id && has->original_cell == 0) {
+        has->original_cell = root;
+        has->original_revision = lease_position(c->state).revision;
+    }
+    if (order == NULL || order->step != GROUP_COPY_ACLS) {
+        return;
+    }
+    sometimes_if(has != NULL, steward_copies_acl);
+    if (had != NULL && had->original_cell == root &&
+        (has == NULL ||
+         (has->original_cell == root && has->original_revision < had->original_revision))) {
+        world_fail(&g->world, "copies", "the master of %s undoes the ACL of call %" PRIu64, c->name,
+                   had->id);
+    }
+}
+
+const char *copies_unequal(struct group *g)
+{
+    const struct group_map *map = cells_map(g);
+    const struct cell *first = NULL;
+    for (const struct cell *c = g->cells; map != NULL && c < g->cells + g->plan.cells; c++) {
+        struct bytes a, b;
+        if (group_cell_by_id(map, c->id) == NULL) {
+            continue;
+        }
+        first = first == NULL ? c : first;
+        const bool exists = read_copy(c, &a) != 0;
+        if (exists != (read_copy(first, &b) != 0) || (exists && !bytes_equal(a, b))) {
+            return "the masters haven't made the ACLs equal";
+        }
+    }
+    return NULL;
 }
 
 static void on_written(struct op *op, const struct lockd_answer *answer)

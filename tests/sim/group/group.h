@@ -99,6 +99,7 @@ struct cell {
     uint64_t id; /* 0 until the cell is founded. */
     enum cell_fate fate;
     uint64_t lost_epoch; /* The last mastership before the cell was lost. */
+    const struct op *copy; /* The write whose content its copy of the ACL has; see copies.c. */
     bool outside;       /* The cell isn't a member in the newest map. */
     uint64_t joined_us; /* When the cell last became a member. */
 
@@ -354,5 +355,10 @@ void faults_aim_at_twophase(struct cell *c, struct cell *peer, enum twophase_ste
 /* Returns whether a cell may currently lack a majority or a master, or a link between cells may
  * be broken. */
 bool faults_active(struct group *g);
+
+/* copies.c.  Call the first after each command; `order` is NULL unless the command is one.  The
+ * second returns NULL if all members have the same ACL. */
+void copies_applied(struct cell *c, const struct group_order *order);
+const char *copies_unequal(struct group *g);
 
 #endif

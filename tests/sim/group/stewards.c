@@ -241,7 +241,7 @@ const char *stewards_unfinished(struct group *g)
             return "no master has ended a migration";
         }
     }
-    return NULL;
+    return copies_unequal(g);
 }
 
 void stewards_start(struct group *g)

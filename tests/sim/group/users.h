@@ -144,6 +144,7 @@ struct op {
     int timeout_ms;
     bool settled; /* The group was free of faults when the call began. */
     bool over;
+    uint64_t original_cell, original_revision; /* A write of an ACL: where it took effect. */
     enum lockd_rc rc;
 
     uint32_t writes;  /* How many writes must take effect if the call succeeds. */

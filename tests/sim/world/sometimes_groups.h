@@ -40,6 +40,7 @@
     X(watch_follows, "a watch gets an event after its name has moved")                             \
     X(observer_follows, "an observer gets a new leader after the election has moved")              \
     X(acl_copied, "a client copies its write of an ACL to other cells")                            \
+    X(steward_copies_acl, "a master copies an ACL from the root cell")                             \
     X(steward_changes_map, "a master finishes a change of the map")                                \
     X(steward_takes, "a master finishes a migration")                                              \
     X(steward_leaves, "a cell that a change of the map has left behind ends the change")           \
