@@ -7,13 +7,16 @@
  *
  * At first the cells a and b are a group, and c is alone.  a has all names.
  *
- * Input: steps.  Each is a run of the mover, an order, a map, a payload, a client's command or a
- * restore.  Orders are made from the cell's last report, so most of them concern its move.
+ * Input: steps.  Each is a run of the mover, an order, a map, a payload, a client's command, a
+ * restore, or a copy of ACLs.  Orders are made from the cell's last report, so most of them concern
+ * its move.
  */
 #include "tests/fuzz/fuzz.h"
 
+#include "lease/group/acl_copy.h"
 #include "lease/group/internal.h"
 #include "lockd/mover/mover.h"
+#include "lockd/steward/acl_sync.h"
 
 enum { CELLS = 3, STEPS_MAX = 16, ACTIONS_MAX = 80, SESSIONS = 2, SPACE = 8192 };
 
@@ -32,7 +35,8 @@ static uint64_t requests;
 
 /* The name of a cell is also its endpoint. */
 static const char *const cell_names[CELLS] = {"a", "b", "c"};
-static const char *const paths[] = {"x", "y", "x/f", "x/d", "x/d/e", "acl", GROUP_FILE, ""};
+static const char *const paths[] = {"x",        "y", "x/f",   "x/d",   "x/d/e",   "acl",
+                                    GROUP_FILE, "",  "acl/f", "acl/d", "acl/d/e", "acl/d.e"};
 
 static struct bytes pick_path(void)
 {
@@ -274,6 +278,56 @@ static void send_command(struct cell *cell)
     apply(cell, c);
 }
 
+/* The head is valid, and the entries come from the input. */
+static void send_acl_changes(struct cell *cell)
+{
+    uint8_t space[SPACE / 2];
+    struct writer w = writer_over(space, sizeof space);
+    write_u64(&w, cells[0].id);
+    write_u64(&w, cell->report.epoch);
+    const struct bytes head = bytes_of(space, w.size);
+    TELL(cell, .step = GROUP_COPY_ACLS, .acls.data = head);
+    for (uint32_t left = pick(&input, 8); left > 0; left--) {
+        struct acl_entry entry = {.flags = (uint8_t)(ACL_SET_CONTENT * (1 + pick(&input, 4)))};
+        entry.kind = pick(&input, 2) == 0 ? LEASE_DIRECTORY : LEASE_FILE;
+        entry.path = pick_path();
+        entry.names[LEASE_CHANGE] = word(pick(&input, 2) == 0 ? "" : "f");
+        entry.ttl_ms = pick(&input, 4) == 3 ? LEASE_TTL_MS_MIN : 0;
+        entry.passed_ms = pick_number(&input);
+        entry.content = pick_bytes(&input, 8);
+        acl_entry_encode(&entry, &w);
+    }
+    tell(cell,
+         (struct group_order){.step = GROUP_COPY_ACLS,
+                              .cell = cell->id,
+                              .acls = {lease_acls_version(cell->l), bytes_of(space, w.size)}},
+         /* damaged= */ pick(&input, 4) == 3);
+}
+
+/* Runs a master's pass, whose pages may be damaged. */
+static void sync_acls(struct cell *cell)
+{
+    struct acl_sync *sync = acl_sync_create();
+    struct group_order order;
+    enum acl_sync_step next;
+    acl_sync_begin(sync, cell->l, /* now_ms= */ 1);
+    while ((next = acl_sync_next(sync, cell->l, &order)) <= ACL_SYNC_ASK_OWN) {
+        struct cell *to = next == ACL_SYNC_ASK_ROOT ? &cells[0] : cell;
+        order.cell = to->id;
+        tell(to, order, /* damaged= */ false);
+        struct writer w = writer_over(malloc(to->encoded.size), to->encoded.size);
+        struct group_report report;
+        write_raw(&w, to->encoded.data, to->encoded.size);
+        if (pick(&input, 4) == 3) {
+            damage(&w);
+        }
+        const bool decoded = group_report_decode(bytes_of(w.data, w.size), &report);
+        acl_sync_receive(sync, decoded ? &report : NULL);
+        free(w.data);
+    }
+    acl_sync_destroy(sync);
+}
+
 static void restore(struct cell *cell)
 {
     lease_convert_to_new_cell(cell->l, /* floor= */ UINT64_C(1) << 50, /* epoch= */ 0,
@@ -287,9 +341,11 @@ static void step(void)
 {
     static void (*const steps[])(struct cell *cell) = {send_order,  send_command, send_map,
                                                        send_payload, restore,      reload};
-    const uint32_t choice = pick(&input, 8), at = pick(&input, CELLS);
+    const uint32_t choice = pick(&input, 10), at = pick(&input, CELLS);
     if (choice < sizeof steps / sizeof *steps) {
         steps[choice](&cells[at]);
+    } else if (choice >= 8) {
+        (choice == 8 ? send_acl_changes : sync_acls)(&cells[at]);
     } else {
         run_mover(at);
     }

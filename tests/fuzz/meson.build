@@ -29,7 +29,7 @@ fuzz_targets = {
               'objects': lockcheck_exe.extract_objects('check/lockcheck_read.c')},
   'lines': {'link_with': shell_lib},
   'notify': {'link_with': shell_lib},
-  'orders': {'link_with': [mover_lib, lease_lib]},
+  'orders': {'link_with': [steward_lib, mover_lib, lease_lib]},
   'origin': {'link_with': shell_lib},
   'peer': {'link_with': paxos_lib},
   'pieces': {'link_with': shell_lib},
