@@ -47,6 +47,7 @@ slow_process_tests = [
   'group_health',
 ]
 process_tests = slow_process_tests + [
+  'acl_copies', 'simple_client',
   'files', 'sync', 'implicit', 'guides', 'one_address',
   'ending', 'rollout', 'signals', 'ephemeral_library',
   'lock', 'identity', 'founding', 'sessions', 'cache', 'tls', 'lockctl', 'twophase', 'audit', 'access',
