@@ -193,10 +193,14 @@ enum lease_rc group_direct(struct service *s, struct bytes path, struct service_
 
 /* Returns whether clients may cache this path.  They may not cache the root directory (the empty
  * path), because a migration changes its metadata without waiting for cache invalidation.  Nor may
- * they cache a path that a prepared cross-cell transaction may change. */
+ * they cache a path that a prepared cross-cell transaction may change, or a copy of the root
+ * cell's acl/, which a new master changes without waiting. */
 bool group_may_cache(const struct service *s, struct bytes path)
 {
-    return path.size > 0 && lease_group_placement(s->state, path).cacheable &&
+    const struct group_map *map = lease_group_map(s->state);
+    const bool is_copy =
+        map != NULL && map->cells[0].id != s->cell_id && group_is_word(group_top(path), "acl");
+    return path.size > 0 && !is_copy && lease_group_placement(s->state, path).cacheable &&
            !lease_reserved_near(s->state, path);
 }
 

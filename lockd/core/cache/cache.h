@@ -103,6 +103,7 @@ struct intent {
     bool ready;             /* Held, but cache_release() may admit it. */
     bool blind;             /* What the command may change can be determined only after
                              * earlier commands of its session are applied. */
+    bool copies_acls; /* Doesn't wait for the caches of earlier masters; see grants.c. */
     struct pending pending; /* While held: the element to put into the queue. */
     uint8_t *bytes;         /* While held: the encoded command. */
     uint64_t slot;          /* The keeper's: the slot in which it was proposed. */

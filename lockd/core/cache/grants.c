@@ -65,6 +65,10 @@
  *     the reservation waits for no cache.  A deletion that the reservation has put off was
  *     marked by the command that caused it.
  *
+ *  9. W copies the root cell's ACLs.  A cell that has just started must not serve with revoked
+ *     rights, so W doesn't wait as in 5.  It changes only copies in acl/, which are never granted.
+ *     A client that loses a right by W may thus keep what it has read until its cache lease ends.
+ *
  * A turn invalidates and frees only a limited number of names (sweep.c).  That doesn't affect
  * the argument.  A session that still has a marked name counts as one that has not acknowledged
  * yet.  So does a session that has cached an absence in a directory whose rights may change

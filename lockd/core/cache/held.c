@@ -64,10 +64,14 @@ static bool effects_are_known(const struct service *s, const struct intent *inte
            (intent->queue->in_flight == 0 && !caches_have_unmarked_commands(s));
 }
 
+static bool awaits_caches(const struct service *s, const struct intent *intent)
+{
+    return intent->waits > 0 || (s->caches->missing_sessions > 0 && !intent->copies_acls);
+}
+
 static bool may_be_admitted(const struct service *s, const struct intent *intent)
 {
-    return intent->waits == 0 && s->caches->missing_sessions == 0 && is_next(intent) &&
-           effects_are_known(s, intent);
+    return !awaits_caches(s, intent) && is_next(intent) && effects_are_known(s, intent);
 }
 
 void intent_try_admit(struct service *s, struct intent *intent)
@@ -217,8 +221,9 @@ static enum queued admit_request(struct service *s, struct pending *asker,
         command_queue_make(s, one_shot ? asker->client : command->session, one_shot);
     intent_mark(s, intent, command);
     const bool next = intent->queue->held == NULL || intent->type == LEASE_CMD_CANCEL;
-    if (next && intent->waits == 0 && s->caches->missing_sessions == 0 &&
-        effects_are_known(s, intent)) {
+    intent->copies_acls =
+        command->type == LEASE_CMD_GROUP && order_step(command->order) == GROUP_COPY_ACLS;
+    if (next && !awaits_caches(s, intent) && effects_are_known(s, intent)) {
         intent->queue->in_flight++;
         asker->intent = intent;
         return QUEUE_JOINED;

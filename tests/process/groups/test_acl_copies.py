@@ -55,6 +55,8 @@ def _() -> None:
         ok(east.admin("credential", "create", "--file", file, "web"))
         with west.client("bob") as bob:
             assert refusal(bob, "node.stat", name=f"/ls/prod/{name}") is None
+            # The next master waits for this cache before it executes clients' commands.
+            bob.call("session.open", cache=True, lease_ms=60000)
 
         group.kill("west")
         for command in (("credential", "revoke", "web"), ("put", f"acl/{name}:read", "ann")):
@@ -72,12 +74,16 @@ def _() -> None:
         east, west = form(group)
         file = east.folder / "web.credential"
         ok(east.admin("credential", "create", "--file", file, "web"))
+        own = group.free_name(west, "file")
+        group.ctl("put", own, "x")
         secret = file.read_text().strip()
         with west.master().connect(principal=HOST) as web, west.master().connect() as user:
             assert web.call("client.identify", credential=secret)["principal"] == "web"
             session = user.call("session.open", cache=True, lease_ms=60000)["session"]
-            assert user.call("node.get", name="/ls/prod/acl/users", session=session,
-                             cache=True)["cached"]
+            user.call("cache.begin", session=session)
+            for name, cached in ((own, True), ("acl/users", False)):
+                answer = user.call("node.get", name=f"/ls/prod/{name}", session=session, cache=True)
+                assert ("cached" in answer) == cached, answer
             with west.master().connect() as watcher:
                 watcher.watch("/ls/prod/acl/users")
                 write(east, "node.put", "acl/users", content="tester\nlist admins\nlate")
