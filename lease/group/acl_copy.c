@@ -64,7 +64,8 @@ static bool root_is_reserved(const struct lease_state *l)
          r = reservation_after(l, r->view.number)) {
         for (uint32_t i = 0; i < r->view.names; i++) {
             const struct bytes path = r->names[i].path, top = group_top(path);
-            if (r->names[i].written && (top.size == path.size || node_child(l->root, top) == NULL)) {
+            const bool may_be_new = top.size == path.size || node_child(l->root, top) == NULL;
+            if (r->names[i].written && may_be_new) {
                 return true;
             }
         }
@@ -158,8 +159,10 @@ static void update(struct lease_state *l, const struct lease_at *at, struct node
 static void delete_or_empty(struct lease_state *l, const struct lease_at *at, struct node *node,
                             struct bytes path)
 {
-    const struct lease_command delete = {
-        .type = LEASE_CMD_DELETE, .path = path, .if_generation = LEASE_ANY, .if_instance = LEASE_ANY};
+    const struct lease_command delete = {.type = LEASE_CMD_DELETE,
+                                         .path = path,
+                                         .if_generation = LEASE_ANY,
+                                         .if_instance = LEASE_ANY};
     struct lease_result result;
     if (machine_delete(l, at, &delete, /* session= */ NULL, &result) != LEASE_OK &&
         node->content_size > 0) {

@@ -48,8 +48,8 @@ void group_direct_command(struct service *s, const struct lease_command *command
                           struct service_reply *reply);
 
 /* For a command with `at_root`.  If it uses acl/ or the root directory, and this cell isn't the
- * root cell or may be about to lose that role, replies LEASE_MOVED or LEASE_PAUSED and returns true.
- * The reply bypasses the log, so a retry of an executed request is exempt. */
+ * root cell or may be about to lose that role, replies LEASE_MOVED or LEASE_PAUSED and returns
+ * true.  The reply bypasses the log, so a retry of an executed request is exempt. */
 bool group_redirects_to_root(struct service *s, const struct service_request *request,
                              struct bytes path);
 

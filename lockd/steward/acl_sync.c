@@ -59,8 +59,10 @@ struct acl_sync {
     uint64_t equal_version, equal_revision, compared_ms;
 
     /* Sorted results of key_of() for the nodes that differed at `suspected_ms`; see suspect(). */
-    struct acl_buffer suspects, next_suspects, written;
+    struct acl_buffer suspects;
     uint64_t suspected_ms;
+    /* During compare(): the keys with the copies' revisions, and with JUST_WRITTEN. */
+    struct acl_buffer next_suspects, written;
 };
 
 struct acl_sync *acl_sync_create(void)
@@ -168,7 +170,9 @@ static void receive_page(struct acl_sync *s, const struct group_report *report)
         report->cell != s->root || report->epoch != s->epoch ||
         !acl_page_decode(report->data, &page)) {
         end_round(s, UNFINISHED);
-    } else if (is_first && page.entries.size == 0 && query_of(s).acls.version != 0) {
+        return;
+    }
+    if (is_first && page.entries.size == 0 && query_of(s).acls.version != 0) {
         s->equal_revision = page.revision; /* A new master at the root knows only recent changes. */
         end_equal(s);
     } else if ((page.entries.size == 0 && (is_first || page.has_more)) ||
