@@ -73,6 +73,7 @@ TABLE = (
      Only(FIVE | {"stdio.h", "stdarg.h", "inttypes.h", "stdlib.h"})),
     ("lockd/steward/*",
      ["lockd/steward/*", "lockd/mover/mover.h", "lockd/core/service.h", "lease/api/*",
+      "lease/group/acl_copy.h",
       "lease/group/group.h"], Only(FIVE | {"stdio.h", "stdlib.h"})),
 
     # The daemon's shell: only one module uses each third-party library.
