@@ -5,7 +5,7 @@
  */
 #include "lease/group/acl_copy.h"
 #include "lockd/steward/acl_sync.h"
-#include "tests/unit/lease/group_fixture.h"
+#include "tests/unit/lease/twophase_fixture.h"
 
 static struct {
     struct cells *cells;
@@ -234,6 +234,29 @@ static void test_a_locked_copy_is_emptied_and_keeps_its_holder(void **state)
     assert_true(are_equal());
 }
 
+static void test_a_reserved_new_name_holds_up_all_but_deletions(void **state)
+{
+    (void)state;
+    seal_both(t.cells, ALL_NEW);
+    assign(&t.cells->old, "web", OLD);
+    open_both(t.cells, /* adopt= */ 0);
+    const struct twophase_id id = {.coordinator = OLD, .number = 1};
+    const struct lease_command creation = put("fresh", "");
+    run(&t.cells->new, reserve_at(&t.cells->new, id, txn(NONE, &creation, 1, NONE)));
+    struct lease_reservation reservation;
+    assert_true(lease_reservation_next(OWN, 0, &reservation));
+
+    must(ROOT, put("acl/other", "bob\n"));
+    must(ROOT, set_acl("", NULL, NULL, "other"));
+    must(ROOT, delete_any("acl/team"));
+    new_master();
+    assert_int_equal(pass_after(1000), ACL_SYNC_UNFINISHED);
+    assert_true(!own_has("acl/team") && !own_has("acl/other"));
+    run(&t.cells->new, order_of(TWOPHASE_ABORT, id, reservation.number, /* succeeded= */ false));
+    assert_int_equal(pass_after(1000), ACL_SYNC_EQUAL);
+    assert_true(are_equal());
+}
+
 /* ------------------------------------------------------------------- orders */
 
 static enum group_verdict order_entry(struct cell *cell, uint64_t version, uint64_t root,
@@ -285,6 +308,20 @@ static void test_an_order_changes_only_acl_nodes(void **state)
     }
     assert_verdict(GROUP_MALFORMED, &t.cells->old, .step = GROUP_READ_ACLS,
                    .acls.data = text("web"));
+}
+
+static void test_a_full_disk_refuses_only_additions(void **state)
+{
+    (void)state;
+    uint8_t room[256] = {0};
+    struct writer w = writer_over(room, sizeof room);
+    const struct acl_entry added = file_entry("acl/new"), changed = file_entry("acl/team");
+    write_reserve(&w, ACL_CHANGES_HEAD);
+    assert_false(lease_acls_only_added(OWN, bytes_of(room, w.size)));
+    acl_entry_encode(&added, &w);
+    assert_true(lease_acls_only_added(OWN, bytes_of(room, w.size)));
+    acl_entry_encode(&changed, &w);
+    assert_false(lease_acls_only_added(OWN, bytes_of(room, w.size)));
 }
 
 /* ------------------------------------------------------------ random changes */
@@ -367,6 +404,8 @@ int main(void)
         sync_test(test_a_refresh_reaches_the_copy),
         sync_test(test_ephemeral_nodes_are_not_copied),
         sync_test(test_a_locked_copy_is_emptied_and_keeps_its_holder),
+        sync_test(test_a_reserved_new_name_holds_up_all_but_deletions),
+        sync_test(test_a_full_disk_refuses_only_additions),
         sync_test(test_an_outdated_order_is_refused),
         sync_test(test_an_order_changes_only_acl_nodes),
         sync_test(test_no_state_in_between_grants_a_new_right),
