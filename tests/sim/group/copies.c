@@ -150,6 +150,10 @@ void copies_act(struct user *u, struct seat *seat)
     if (!is_first) {
         request.content = text_of_string(op->content);
         op->ended = on_written;
+        if (g->plan.stewards && draw_percent(g, 60)) {
+            /* The client gives up early, and leaves the copies to the masters. */
+            op->timeout_ms = 1 + (int)draw_below(g, 1 + 4 * (uint64_t)g->plan.delay_us_max / 1000);
+        }
     }
     op_begun(op, engine_call(u->engine, user_now_ms(u), seat->session, &request, op->timeout_ms,
                              op_done, op));
