@@ -224,6 +224,15 @@ static bool needs_operator(const struct group *g)
     return false;
 }
 
+/* Two movers can leave a removed cell sealed for a change that no member has begun.  The cell
+ * stores no name, and has no newer map with which it could end that change. */
+static bool has_left_with_newer_seal(const struct group *g, const struct cell *c)
+{
+    const struct group_map *map = cells_map(g);
+    return map != NULL && group_cell_by_id(map, c->id) == NULL && c->report.names_count == 0 &&
+           c->report.membership == GROUP_MEMBER && c->report.sealed_epoch > map->epoch;
+}
+
 const char *stewards_unfinished(struct group *g)
 {
     if (!g->plan.stewards || needs_operator(g)) {
@@ -234,7 +243,7 @@ const char *stewards_unfinished(struct group *g)
         if (c->fate != CELL_ALIVE) {
             continue;
         }
-        if (report->seal != 0) {
+        if (report->seal != 0 && !has_left_with_newer_seal(g, c)) {
             return "no master has ended a change of the map";
         }
         if (report->outgoing.phase != GROUP_IDLE || report->incoming.phase != GROUP_IDLE) {
