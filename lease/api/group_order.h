@@ -130,6 +130,9 @@ struct group_order {
     uint64_t peer;              /* The id of the other cell of the migration. */
     uint64_t migration;         /* The number that the source cell issued for the migration. */
     struct group_ticket ticket; /* The destination cell's identifier for the migration. */
+    /* GROUP_FREEZE, GROUP_TAKE: preserve all that has passed of times to live and lock-delays.  The
+     * master sets this from PAXOS_LEVEL_ACL_COPIES on, whatever the sender has asked for. */
+    bool exact_times;
     union {
         struct {
             bool next; /* Return the next map of a change in progress, not the map in force. */
@@ -368,6 +371,9 @@ struct group_raw_order {
     struct bytes name, data;
 };
 
+/* Bits of `flags` in the orders of a migration. */
+enum { GROUP_FLAG_LARGE = 1, GROUP_FLAG_EXACT_TIMES = 2 };
+
 static inline struct group_raw_order group_order_to_raw(const struct group_order *o)
 {
     struct group_raw_order raw = {.step = o->step,
@@ -414,6 +420,7 @@ static inline struct group_raw_order group_order_to_raw(const struct group_order
     } else if (o->step == GROUP_HOLD) {
         raw.amount = o->hold.duration_ms;
     }
+    raw.flags |= o->exact_times ? GROUP_FLAG_EXACT_TIMES : 0;
     return raw;
 }
 
@@ -449,7 +456,7 @@ static inline struct group_order group_order_from_raw(const struct group_raw_ord
         o.open.adopt = raw->flags;
     } else if (o.step == GROUP_FREEZE || o.step == GROUP_PROBE) {
         o.freeze.duration_ms = raw->amount;
-        o.freeze.large = raw->flags == 1;
+        o.freeze.large = (raw->flags & GROUP_FLAG_LARGE) != 0;
     } else if (o.step == GROUP_EXPECT) {
         o.expect.epoch = raw->amount;
     } else if (o.step == GROUP_PIECE) {
@@ -465,6 +472,8 @@ static inline struct group_order group_order_from_raw(const struct group_raw_ord
     } else if (o.step == GROUP_HOLD) {
         o.hold.duration_ms = raw->amount;
     }
+    o.exact_times = (o.step == GROUP_FREEZE || o.step == GROUP_TAKE) &&
+                    (raw->flags & GROUP_FLAG_EXACT_TIMES) != 0;
     return o;
 }
 

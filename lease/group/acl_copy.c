@@ -118,7 +118,8 @@ bool lease_acls_only_added(const struct lease_state *l, struct bytes changes)
 static void copy_timer(struct lease_state *l, struct node *node, const struct acl_entry *e)
 {
     if (e->ttl_ms != 0) {
-        timer_import(l, node, e->ttl_ms, e->passed_ms, /* expired= */ false);
+        timer_import(l, node, e->ttl_ms, e->passed_ms, /* expired= */ false,
+                     /* may_predate_clock= */ true);
         node->modified_wall_ms = e->modified_wall_ms;
         record_changed(l, &node->record);
     }

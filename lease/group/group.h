@@ -145,4 +145,11 @@ void lease_group_report(const struct lease_state *l, uint64_t cell, enum group_v
 void lease_group_query(const struct lease_state *l, uint64_t cell, const struct group_order *query,
                        struct writer *w);
 
+struct keeper;
+
+/* For the master: writes what is left of the times to live and lock-delays into `data`, a copy of
+ * the piece `index` that GROUP_READ has just returned. */
+void lease_group_update_piece(const struct lease_state *l, const struct keeper *k, uint64_t now_ms,
+                              uint64_t index, uint8_t *data);
+
 #endif

@@ -14,6 +14,7 @@
  *     unpack.c       validates a serialised directory, and recreates the directory
  *     acl_page.c     serialises the ACLs, for another cell to copy
  *     acl_copy.c     the order that changes this cell's copy of the root cell's ACLs
+ *     countdowns.c   updates the times to live and lock-delays in a serialised directory
  *     report.c       answers orders and queries
  *     records.c      creates, finds and removes the records
  *     rows.c         stores and loads the records, and checks their invariants
@@ -130,6 +131,19 @@ struct binding {
     struct lease_range deferred;
 };
 
+/* The position of a field in a serialised directory that depends on the time: how much of a file's
+ * time to live has passed, or a failed holder's lock-delay.  See countdowns.c. */
+struct countdown {
+    size_t offset;
+    uint64_t instance; /* The key of the node. */
+    uint64_t claim;    /* The number of the failed claim; 0 for a time to live. */
+};
+
+static inline size_t countdown_size(const struct countdown *countdown)
+{
+    return countdown->claim == 0 ? sizeof(uint64_t) : sizeof(uint32_t);
+}
+
 /* A stored block of bytes: one piece of a directory serialised for migration, or the text of the
  * next shard map.  Its key is (the number that this cell issued for the migration or map change,
  * the piece's index). */
@@ -137,8 +151,17 @@ struct piece {
     struct record record;
     uint64_t checksum;
     uint32_t size;
+    /* This many structs countdown follow `data`.  They aren't stored, so a loaded piece has none. */
+    uint32_t countdowns_count;
     uint8_t data[];
 };
+
+static inline struct countdown piece_countdown(const struct piece *piece, uint32_t index)
+{
+    struct countdown countdown;
+    memcpy(&countdown, piece->data + piece->size + index * sizeof countdown, sizeof countdown);
+    return countdown;
+}
 
 static inline struct bytes top_text(const struct top_name *name)
 {
@@ -265,6 +288,10 @@ struct binding *binding_ensure(struct lease_state *l, uint64_t session);
 uint64_t binding_partner(const struct lease_state *l, uint64_t session, uint64_t cell);
 
 struct piece *piece_add(struct lease_state *l, uint64_t number, uint32_t index, struct bytes data);
+void piece_add_with_countdowns(struct lease_state *l, uint64_t number, uint32_t index,
+                               struct bytes data, const struct countdown *countdowns,
+                               uint32_t count);
+const struct piece *piece_find(const struct lease_state *l, uint64_t number, uint64_t index);
 struct bytes piece_data(const struct lease_state *l, uint64_t number, uint64_t index);
 void pieces_remove(struct lease_state *l, uint64_t number);
 
@@ -347,8 +374,9 @@ enum group_verdict migration_measure(const struct lease_state *l, const struct n
                                      uint64_t peer, size_t *ret_size, struct bytes *ret_label);
 
 /* Serialises the directory `top`, and stores the bytes for the outgoing migration, whose `number`
- * and `peer` must already be set. */
-void migration_pack(struct lease_state *l, const struct node *top);
+ * and `peer` must already be set.  `freeze` is the order GROUP_FREEZE. */
+void migration_pack(struct lease_state *l, const struct node *top,
+                    const struct group_order *freeze);
 
 /* Deletes the directory `top` and everything below it, without generating watch events.  Requests
  * that wait for a lock in it fail with LEASE_MOVED. */
@@ -369,8 +397,9 @@ enum group_verdict migration_check(const struct lease_state *l, const struct mig
 
 /* Recreates a migration's directory from its serialised form, which migration_check() must have
  * accepted, and records the arrival in the event history. `orphan` means that the migration's other
- * cell is lost, and may have changed the directory after it was serialised. */
+ * cell is lost, and may have changed the directory after it was serialised.  `exact_times` is as in
+ * struct group_order. */
 void migration_unpack(struct lease_state *l, const struct lease_at *at,
-                      const struct migration *migration, bool orphan);
+                      const struct migration *migration, bool orphan, bool exact_times);
 
 #endif

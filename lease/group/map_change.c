@@ -272,7 +272,7 @@ static void settle_orphan(struct lease_state *l, const struct lease_at *at,
                           struct migration *migration, bool adopts)
 {
     if (adopts && node_child(l->root, top_text(&migration->name)) == NULL) {
-        migration_unpack(l, at, migration, /* orphan= */ true);
+        migration_unpack(l, at, migration, /* orphan= */ true, /* exact_times= */ false);
     }
     migration_end(l, migration);
 }

@@ -141,7 +141,7 @@ enum group_verdict order_freeze(struct lease_state *l, const struct lease_at *at
     g->outgoing = (struct migration){
         .phase = GROUP_PENDING, .peer = g->announced_to, .number = group_next_number(l)};
     top_set(&g->outgoing.name, order->name);
-    migration_pack(l, node_child(l->root, order->name));
+    migration_pack(l, node_child(l->root, order->name), order);
     return GROUP_DONE;
 }
 
@@ -315,7 +315,7 @@ enum group_verdict order_take(struct lease_state *l, const struct lease_at *at,
         return GROUP_SEALED;
     }
     const struct bytes name = top_text(&migration->name);
-    migration_unpack(l, at, migration, /* orphan= */ false);
+    migration_unpack(l, at, migration, /* orphan= */ false, order->exact_times);
     if (group_default_cell(&g->map, name)->id == g->cell) {
         name_record_remove(l, override_find(g, name));
     } else {

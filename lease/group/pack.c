@@ -11,6 +11,7 @@
 #include "lease/state/outcome.h"
 #include "lease/state/quota.h"
 #include "lease/state/timer.h"
+#include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
 /* The sizes in bytes of the header and the entries of a serialised directory, excluding
@@ -104,6 +105,24 @@ enum group_verdict migration_measure(const struct lease_state *l, const struct n
 
 /* -------------------------------------------------------------------- pack */
 
+struct packing {
+    struct lease_state *l;
+    struct writer w;
+    struct countdown *countdowns; /* In the order of their offsets. */
+    uint32_t countdowns_count, countdowns_capacity;
+};
+
+/* Notes that the next field depends on the time. */
+static void note_countdown(struct packing *p, const struct node *node, uint64_t claim)
+{
+    if (p->countdowns_count == p->countdowns_capacity) {
+        p->countdowns =
+            memory_grow(p->l, p->countdowns, &p->countdowns_capacity, sizeof *p->countdowns);
+    }
+    p->countdowns[p->countdowns_count++] =
+        (struct countdown){.offset = p->w.size, .instance = node->record.key.id, .claim = claim};
+}
+
 static void pack_holder(const struct lease_state *l, const struct session *session, uint64_t handle,
                         struct writer *w)
 {
@@ -112,14 +131,19 @@ static void pack_holder(const struct lease_state *l, const struct session *sessi
     write_short(w, session_principal(session));
 }
 
-static void pack_claims(const struct lease_state *l, const struct node *node, struct writer *w)
+static void pack_claims(struct packing *p, const struct node *node)
 {
+    const struct lease_state *l = p->l;
+    struct writer *w = &p->w;
     write_u32(w, node->lock == NULL ? 0 : node->lock->held_count + node->lock->delayed_count);
     for (const struct claim *c = first_claim(node); c != NULL; c = unless_waiter(c->next)) {
         write_u8(w, c->mode);
         write_u32(w, c->places);
         write_u64(w, claim_token(c));
         write_u64(w, c->since_wall_ms);
+        if (c->state == CLAIM_DELAYED) {
+            note_countdown(p, node, c->record.key.sub);
+        }
         write_u32(w, c->delay_ms);
         if (c->state == CLAIM_HELD) {
             const struct session *session = session_find(l, c->session);
@@ -146,8 +170,10 @@ static void pack_openers(const struct lease_state *l, const struct node *node, s
     }
 }
 
-static void pack_node(const struct lease_state *l, const struct node *node, struct writer *w)
+static void pack_node(struct packing *p, const struct node *node)
 {
+    const struct lease_state *l = p->l;
+    struct writer *w = &p->w;
     uint8_t depth = 0;
     for (const struct node *up = node->parent; up != l->root; up = up->parent) {
         depth++;
@@ -170,41 +196,70 @@ static void pack_node(const struct lease_state *l, const struct node *node, stru
 
     const struct timer *timer = node->timed ? timer_of(l, node) : NULL;
     write_u64(w, timer == NULL ? 0 : timer->ttl_ms);
+    if (timer != NULL) {
+        note_countdown(p, node, /* claim= */ 0);
+    }
     write_u64(w, timer == NULL ? 0 : timer_passed_ms(l, timer));
     write_u8(w, node->expired);
     const struct quota *quota = quota_of(l, node);
     write_u64(w, quota == NULL ? LEASE_QUOTA_NONE : quota->most.nodes);
     write_u64(w, quota == NULL ? LEASE_QUOTA_NONE : quota->most.bytes);
-    pack_claims(l, node, w);
+    pack_claims(p, node);
     pack_openers(l, node, w);
 }
 
-void migration_pack(struct lease_state *l, const struct node *top)
+/* Stores the payload in pieces.  The master can't update a countdown that spans two pieces, so with
+ * `keeps_countdowns_whole` the first of them ends before it. */
+static void store_pieces(struct packing *p, bool keeps_countdowns_whole)
 {
-    struct migration *migration = &l->group->outgoing;
+    struct migration *migration = &p->l->group->outgoing;
+    uint32_t next = 0;
+    for (size_t begin = 0, end; begin < p->w.size; begin = end) {
+        end = min_of(begin + GROUP_PIECE_MAX, p->w.size);
+        const uint32_t first = next;
+        uint32_t count = 0;
+        while (next < p->countdowns_count && p->countdowns[next].offset < end) {
+            struct countdown *countdown = &p->countdowns[next];
+            const bool fits = countdown->offset + countdown_size(countdown) <= end;
+            if (!fits && keeps_countdowns_whole) {
+                end = countdown->offset;
+                break;
+            }
+            countdown->offset -= begin;
+            count += fits;
+            next++;
+        }
+        piece_add_with_countdowns(p->l, migration->number, migration->pieces++,
+                                  bytes_of(p->w.data + begin, end - begin),
+                                  count == 0 ? NULL : &p->countdowns[first], count);
+    }
+}
+
+void migration_pack(struct lease_state *l, const struct node *top,
+                    const struct group_order *freeze)
+{
+    const struct migration *migration = &l->group->outgoing;
     size_t size = 0;
     struct bytes label;
     const enum group_verdict verdict = migration_measure(l, top, migration->peer, &size, &label);
     assert(verdict == GROUP_DONE);
 
-    uint8_t *payload = memory_allocate(l, size);
-    struct writer w = writer_over(payload, size);
-    write_u8(&w, MIGRATION_FORMAT);
-    write_u64(&w, migration->number);
-    write_u64(&w, l->counters.revision + GROUP_REVISION_GAP);
-    write_u64(&w, l->counters.instances);
-    write_u64(&w, group_acls_digest(l));
+    struct packing p = {.l = l, .w = writer_over(memory_allocate(l, size), size)};
+    write_u8(&p.w, MIGRATION_FORMAT);
+    write_u64(&p.w, migration->number);
+    write_u64(&p.w, l->counters.revision + GROUP_REVISION_GAP);
+    write_u64(&p.w, l->counters.instances);
+    write_u64(&p.w, group_acls_digest(l));
     for (const struct node *node = top; node != NULL; node = directory_next(top, node)) {
-        pack_node(l, node, &w);
+        pack_node(&p, node);
     }
-    assert(!w.failed && w.size == size);
+    assert(!p.w.failed && p.w.size == size);
 
-    for (size_t at = 0; at < size; at += GROUP_PIECE_MAX) {
-        const size_t left = size - at;
-        piece_add(l, migration->number, migration->pieces++,
-                  bytes_of(payload + at, left < GROUP_PIECE_MAX ? left : GROUP_PIECE_MAX));
-    }
-    memory_release(l, payload, size);
+    /* Shorter pieces must not become more than the destination accepts. */
+    const bool has_slack = size + GROUP_PIECES_MAX * sizeof(uint64_t) <= GROUP_MIGRATION_BYTES_MAX;
+    store_pieces(&p, freeze->exact_times && has_slack);
+    memory_release(l, p.w.data, size);
+    memory_release(l, p.countdowns, p.countdowns_capacity * sizeof *p.countdowns);
 }
 
 /* ------------------------------------------------------------------ remove */

@@ -118,25 +118,48 @@ uint64_t binding_partner(const struct lease_state *l, uint64_t session, uint64_t
 
 /* ------------------------------------------------------- pieces of payloads */
 
-struct piece *piece_add(struct lease_state *l, uint64_t number, uint32_t index, struct bytes data)
+static struct piece *piece_new(struct lease_state *l, struct record_key key, struct bytes data,
+                               uint32_t countdowns_count)
 {
     static_assert((int)GROUP_PIECE_MAX <= (int)LEASE_CONTENT_MAX, "a piece fits into a row");
     assert(data.size > 0 && data.size <= GROUP_PIECE_MAX);
-    struct piece *piece = memory_allocate(l, sizeof *piece + data.size);
-    *piece = (struct piece){.checksum = content_checksum(data), .size = (uint32_t)data.size};
+    struct piece *piece =
+        memory_allocate(l, sizeof *piece + data.size + countdowns_count * sizeof(struct countdown));
+    *piece = (struct piece){.checksum = content_checksum(data),
+                            .size = (uint32_t)data.size,
+                            .countdowns_count = countdowns_count};
     memcpy(piece->data, data.data, data.size);
-    record_added(l, &piece->record, (struct record_key){RECORD_PIECE, number, index});
+    record_added(l, &piece->record, key);
     return piece;
+}
+
+struct piece *piece_add(struct lease_state *l, uint64_t number, uint32_t index, struct bytes data)
+{
+    return piece_new(l, (struct record_key){RECORD_PIECE, number, index}, data,
+                     /* countdowns_count= */ 0);
+}
+
+void piece_add_with_countdowns(struct lease_state *l, uint64_t number, uint32_t index,
+                               struct bytes data, const struct countdown *countdowns,
+                               uint32_t count)
+{
+    struct piece *piece =
+        piece_new(l, (struct record_key){RECORD_PIECE, number, index}, data, count);
+    if (count > 0) {
+        memcpy(piece->data + piece->size, countdowns, count * sizeof *countdowns);
+    }
+}
+
+const struct piece *piece_find(const struct lease_state *l, uint64_t number, uint64_t index)
+{
+    const struct record *record = record_find(l, (struct record_key){RECORD_PIECE, number, index});
+    return record == NULL ? NULL : tree_entry(record, const struct piece, record);
 }
 
 struct bytes piece_data(const struct lease_state *l, uint64_t number, uint64_t index)
 {
-    const struct record *record = record_find(l, (struct record_key){RECORD_PIECE, number, index});
-    if (record == NULL) {
-        return bytes_of(NULL, 0);
-    }
-    const struct piece *piece = tree_entry(record, const struct piece, record);
-    return bytes_of(piece->data, piece->size);
+    const struct piece *piece = piece_find(l, number, index);
+    return piece == NULL ? bytes_of(NULL, 0) : bytes_of(piece->data, piece->size);
 }
 
 void pieces_remove(struct lease_state *l, uint64_t number)

@@ -63,7 +63,8 @@ size_t group_record_size(const struct record *record)
         return sizeof(struct name_record) + RECORD_AS(name_record, record)->name_size;
     }
     if (record->key.kind == RECORD_PIECE) {
-        return sizeof(struct piece) + RECORD_AS(piece, record)->size;
+        const struct piece *piece = RECORD_AS(piece, record);
+        return sizeof *piece + piece->size + piece->countdowns_count * sizeof(struct countdown);
     }
     return record->key.kind == RECORD_GROUP ? sizeof(struct group) : sizeof(struct binding);
 }

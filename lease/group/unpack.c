@@ -288,7 +288,7 @@ enum group_verdict migration_check(const struct lease_state *l, const struct mig
 struct unpacking {
     struct lease_state *l;
     struct reader r;
-    bool orphan;
+    bool orphan, exact_times;
     /* The most recently unpacked node at each depth, which is the parent of the next deeper
      * node. */
     struct node *path[LEASE_DEPTH_MAX];
@@ -368,7 +368,8 @@ static void unpack_node(struct unpacking *u)
     record_added(l, &node->record,
                  (struct record_key){RECORD_NODE, next_number(&l->counters.instances), n.instance});
     if (n.ttl_ms != 0) {
-        timer_import(l, node, n.ttl_ms, u->orphan ? 0 : n.passed_ms, !u->orphan && n.expired == 1);
+        timer_import(l, node, n.ttl_ms, u->orphan ? 0 : n.passed_ms, !u->orphan && n.expired == 1,
+                     u->exact_times);
     }
     if (has_quota(&n)) {
         quota_import(l, node, n.quota);
@@ -382,10 +383,11 @@ static void unpack_node(struct unpacking *u)
 }
 
 void migration_unpack(struct lease_state *l, const struct lease_at *at,
-                      const struct migration *migration, bool orphan)
+                      const struct migration *migration, bool orphan, bool exact_times)
 {
     const struct bytes payload = join_pieces(l, migration);
-    struct unpacking u = {.l = l, .r = reader_over(payload), .orphan = orphan};
+    struct unpacking u = {
+        .l = l, .r = reader_over(payload), .orphan = orphan, .exact_times = exact_times};
     struct migration_header header;
     const bool valid = migration_read_header(&u.r, &header);
     assert(valid);

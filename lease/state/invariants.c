@@ -119,7 +119,7 @@ static void check_timer(const struct lease_state *l, const struct timer *timer,
     assert(timer->record.key.sub >= 1);
     assert(timer->record.key.sub <= timer->node->content_generation);
     assert(timer->ttl_ms >= LEASE_TTL_MS_MIN && timer->ttl_ms <= LEASE_TTL_MS_MAX);
-    assert(timer->written_ms <= l->counters.clock_ms);
+    assert(timer_written_valid(l, timer->written_ms));
     sums->timers++;
 }
 

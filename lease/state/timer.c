@@ -5,6 +5,7 @@
 #include "lease/state/timer.h"
 
 #include "lease/machine/machine.h"
+#include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
 /* ------------------------------------------------------------------ timers */
@@ -96,12 +97,13 @@ uint64_t timer_passed_ms(const struct lease_state *l, const struct timer *timer)
 }
 
 void timer_import(struct lease_state *l, struct node *node, uint64_t ttl_ms, uint64_t passed_ms,
-                  bool expired)
+                  bool expired, bool may_predate_clock)
 {
     const struct record_key key = {RECORD_TIMER, node->record.key.id, node->content_generation};
     const uint64_t clock_ms = l->counters.clock_ms;
     node->expired = expired;
-    add_timer(l, key, node, ttl_ms, clock_ms > passed_ms ? clock_ms - passed_ms : 0);
+    const uint64_t age_ms_max = may_predate_clock ? LEASE_TTL_MS_MAX : clock_ms;
+    add_timer(l, key, node, ttl_ms, clock_ms - min_of(passed_ms, age_ms_max));
     if (!expired) {
         note(l, node, passed_ms < ttl_ms ? ttl_ms - passed_ms : 1);
     }
@@ -140,7 +142,7 @@ bool load_timer(struct lease_state *l, struct record_key key, struct reader *r)
     struct node *node = node_find_instance(l, key.id);
     if (!read_done(r) || node == NULL || node->kind != LEASE_FILE || node->timed ||
         key.sub == 0 || key.sub > node->content_generation || ttl_ms != within_limits(ttl_ms) ||
-        written_ms > l->counters.clock_ms || expired > 1) {
+        !timer_written_valid(l, written_ms) || expired > 1) {
         return false;
     }
     struct timer *timer = add_timer(l, key, node, ttl_ms, written_ms);

@@ -37,8 +37,15 @@ struct timer {
     struct record record;
     struct node *node;
     uint64_t ttl_ms;
-    uint64_t written_ms; /* The cell's clock at the last write. */
+    /* The cell's clock at the last write.  From PAXOS_LEVEL_ACL_COPIES on it is negative, modulo
+     * 2^64, if the file has come from another cell and is older than this cell's clock. */
+    uint64_t written_ms;
 };
+
+static inline bool timer_written_valid(const struct lease_state *l, uint64_t written_ms)
+{
+    return written_ms <= l->counters.clock_ms || 0 - written_ms <= LEASE_TTL_MS_MAX;
+}
 
 /* The file was created or written by a command with this `ttl_ms`. Begins, renews or ends its
  * timer. A time outside of the limits becomes the nearest one within. */
@@ -49,10 +56,11 @@ void timer_written(struct lease_state *l, struct node *node, uint64_t ttl_ms);
 void timers_renew(struct lease_state *l);
 
 /* For a file that migrates between cells: how much of its time to live has certainly passed in
- * the source cell, and a timer that continues from there in the destination cell. */
+ * the source cell, and a timer that continues from there in the destination cell.  Without
+ * `may_predate_clock`, the next master counts at most as much of that time as its clock shows. */
 uint64_t timer_passed_ms(const struct lease_state *l, const struct timer *timer);
 void timer_import(struct lease_state *l, struct node *node, uint64_t ttl_ms, uint64_t passed_ms,
-                  bool expired);
+                  bool expired, bool may_predate_clock);
 
 /* An upper bound for the time to live that is left, by the cell's clock; at least 1. */
 uint64_t timer_left_ms(const struct lease_state *l, const struct timer *timer);

@@ -44,6 +44,17 @@ static struct bytes encode_short(const struct group_order *order, uint8_t room[S
 
 /* ----------------------------------------------------------------- requests */
 
+/* Proposes GROUP_FREEZE or GROUP_TAKE, in the form that all replicas execute alike. */
+static void request_with_times(struct service *s, const struct service_request *request,
+                               struct group_order order)
+{
+    uint8_t room[SHORT_ORDER_MAX];
+    struct service_request own = *request;
+    order.exact_times = s->level >= PAXOS_LEVEL_ACL_COPIES;
+    own.order = encode_short(&order, room);
+    commands_request(s, &own, bytes_of(NULL, 0));
+}
+
 static void request_take(struct service *s, const struct service_request *request)
 {
     if (!s->in_group) {
@@ -51,12 +62,9 @@ static void request_take(struct service *s, const struct service_request *reques
             "this cell is in no group; send the ticket to the cell that \"moved\" has named";
         return;
     }
-    uint8_t room[SHORT_ORDER_MAX];
-    struct service_request take = *request;
-    take.order = encode_short(
-        &(struct group_order){.step = GROUP_TAKE, .cell = s->cell_id, .ticket = request->ticket},
-        room);
-    commands_request(s, &take, bytes_of(NULL, 0));
+    request_with_times(
+        s, request,
+        (struct group_order){.step = GROUP_TAKE, .cell = s->cell_id, .ticket = request->ticket});
 }
 
 static void request_order(struct service *s, const struct service_request *request)
@@ -72,6 +80,8 @@ static void request_order(struct service *s, const struct service_request *reque
         reply_to(s, request, SERVICE_NOT_POSSIBLE)->members_rc = PAXOS_OLD_LEVEL;
     } else if (is_query) {
         read_request(s, s->now_ms, request, encode_short(&order, room));
+    } else if (order.step == GROUP_FREEZE || order.step == GROUP_TAKE) {
+        request_with_times(s, request, order);
     } else {
         commands_request(s, request, bytes_of(NULL, 0));
     }
@@ -139,6 +149,19 @@ void order_answer(struct service *s, const struct lease_result *result, struct s
     }
 }
 
+/* Adds what only the master has to the encoded report in `w`, which answers `query`. */
+static void complete_report(struct service *s, const struct group_order *query, struct writer *w)
+{
+    struct group_report report;
+    if (s->epoch == 0 || !group_report_decode(bytes_of(w->data, w->size), &report)) {
+        return;
+    }
+    if (query->step == GROUP_READ && report.verdict == GROUP_DONE) {
+        lease_group_update_piece(s->state, s->keeper, s->now_ms, query->read.index,
+                                 w->data + w->size - report.piece.size);
+    }
+}
+
 void query_answer(struct service *s, struct bytes query, struct service_reply *reply)
 {
     struct group_order order;
@@ -147,6 +170,7 @@ void query_answer(struct service *s, struct bytes query, struct service_reply *r
     (void)decoded;
     struct writer w = writer_over(keep_bytes(s, GROUP_MESSAGE_MAX), GROUP_MESSAGE_MAX);
     lease_group_query(s->state, s->cell_id, &order, &w);
+    complete_report(s, &order, &w);
     assert(!w.failed);
     reply->report = bytes_of(w.data, w.size);
     orders_queried(s, order.step);

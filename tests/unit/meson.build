@@ -29,6 +29,7 @@ foreach unit : [
    ['access', 'backlog', 'cache', 'cache_bounds', 'cache_commands', 'cache_lease', 'cache_model',
     'credentials', 'delay', 'ending', 'exceeded', 'first_admin', 'group', 'group_cache',
     'ephemeral', 'forward', 'group_watch', 'map_check',
+    'group_times',
     'level', 'limits', 'lock', 'open', 'operators', 'overview', 'ownership',
     'queue', 'quota', 'service', 'session', 'session_list', 'twophase', 'twophase_others',
     'storm', 'timers', 'txn', 'watch', 'watch_bounds',

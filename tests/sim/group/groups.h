@@ -28,6 +28,7 @@
  *     lock-delay   no lock is granted before its lock-delay has ended
  *     healthy      without faults of cells and clients, no session or lock is lost
  *     timer        no file expires early
+ *     late         while cells work, a move extends a TTL or lock-delay by at most its pause
  *     event        a watch misses no change without a gap, and gets none twice
  *     leader       an observer gets only values that a leader wrote
  *     copies       each member has an ACL once its write has succeeded

@@ -41,6 +41,7 @@ struct version {
     struct lease_stat stat;
     struct bytes content; /* Owned. */
     uint64_t ttl_ms;
+    uint64_t paused_us; /* How long its migrations have taken. */
     /* When a transaction that replaces this version was decided; 0 if none was. */
     uint64_t superseded_us;
     /* No reader can see this version, because the same transaction also wrote the next. */
@@ -55,6 +56,7 @@ struct holding {
     uint32_t places, delay_ms;
     uint64_t from_us, until_us; /* `until_us` is WORLD_NEVER while the lock is held. */
     uint64_t closed_until_us;   /* If the holder failed: the end of its lock-delay. */
+    uint64_t paused_us;         /* How long migrations have taken since it failed. */
     uint32_t moves;
     bool seen;
 };

@@ -5,7 +5,11 @@
 #include "tests/sim/group/ledger.h"
 #include "tests/sim/group/txns.h"
 
-enum { PAUSE_US_MAX = 1000000 };
+enum {
+    PAUSE_US_MAX = 1000000,
+    /* A master may apply a command this much later than the ledger, and its clock may be slow. */
+    LATE_US_MAX = 150000,
+};
 
 static bool has(const struct cell *c, const struct top *t)
 {
@@ -57,6 +61,65 @@ static void count_arrival(struct cell *c, struct top *t)
             sometimes_if(h->moves == 1, holder_moved);
             sometimes_if(h->moves == 2, holder_moved_twice);
             sometimes_if(h->closed_until_us > c->world.now_us, delay_moved);
+        }
+    }
+}
+
+static void check_left(struct cell *c, const struct node *n, uint64_t left_ms, uint64_t end_us)
+{
+    const struct group_plan *plan = &c->group->plan;
+    const uint64_t now_us = c->world.now_us;
+    const uint64_t due_us = (end_us > now_us ? end_us - now_us : 0) + LATE_US_MAX;
+    if (!plan->cell_faults && plan->losses == 0 && left_ms * WORLD_MS > due_us) {
+        world_fail(&c->world, "late", "`%s' arrives with %" PRIu64 " ms left, not %" PRIu64,
+                   n->path, left_ms, due_us / WORLD_MS);
+    }
+}
+
+static void check_timer(struct cell *c, struct node *n, uint64_t key, uint64_t pause_us)
+{
+    struct version *v = &n->versions[n->versions_count - 1];
+    v->paused_us += pause_us;
+    uint32_t count;
+    const struct lease_timer *timer = lease_timers_changed(c->state, &count);
+    for (; count > 0; count--, timer++) {
+        if (timer->instance == key) {
+            check_left(c, n, timer->left_ms, v->at_us + v->ttl_ms * WORLD_MS + v->paused_us);
+        }
+    }
+}
+
+/* Call before the ledger learns of holders that have failed during the migration. */
+static void check_delays(struct cell *c, struct node *n, uint64_t key, uint64_t pause_us)
+{
+    uint64_t end_us = 0;
+    for (struct holding *h = n->holdings; h < n->holdings + n->holdings_count; h++) {
+        const bool lasts = h->until_us == WORLD_NEVER;
+        h->paused_us += lasts ? 0 : pause_us;
+        const uint64_t own_end_us =
+            (lasts ? c->world.now_us : h->until_us) + h->delay_ms * WORLD_MS + h->paused_us;
+        end_us = own_end_us > end_us ? own_end_us : end_us;
+    }
+    uint32_t count;
+    const struct lease_delay *delay = lease_delays_begun(c->state, &count);
+    for (; count > 0; count--, delay++) {
+        if (delay->instance == key) {
+            check_left(c, n, delay->delay_ms, end_us);
+        }
+    }
+}
+
+/* Checks the times with which the keeper of the name's new cell begins. */
+static void check_countdowns(struct cell *c, const struct top *t)
+{
+    const uint64_t pause_us = c->world.now_us - t->paused_us;
+    for (uint32_t i = 0; i < t->nodes_count; i++) {
+        struct node *n = t->nodes[i];
+        struct lease_stat stat;
+        struct lease_origin origin;
+        if (lease_get_stat(c->state, bytes_of_string(n->path), &stat, &origin) == LEASE_OK) {
+            check_timer(c, n, origin.node_key, pause_us);
+            check_delays(c, n, origin.node_key, pause_us);
         }
     }
 }
@@ -132,6 +195,7 @@ static void follow(const struct applied *a, struct top *t)
     }
     if (t->cell != c->index && !restored && node_now(t->nodes[0])->exists) {
         count_arrival(c, t);
+        check_countdowns(c, t);
     }
     t->lost_us = restored ? c->world.now_us : t->lost_us;
     t->in_doubt = t->must_return = false;

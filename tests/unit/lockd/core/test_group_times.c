@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Times to live and lock-delays of a directory that moves.
+ */
+#include "tests/unit/lockd/core/grouping.h"
+
+enum { STAY_MS = 400 };
+
+static void pass_both(const struct pair *p, uint64_t ms)
+{
+    pass(p->east, ms);
+    pass(p->west, ms);
+}
+
+static void put_timed(struct cell *cell, const char *name, uint64_t ttl_ms)
+{
+    struct service_request timed = about(OP_NODE_PUT, name);
+    timed.ttl_ms = ttl_ms;
+    assert_int_equal(execute(cell, &timed)->reply.rc, LEASE_OK);
+}
+
+static bool exists(struct cell *cell, const char *name)
+{
+    return try_name(cell, OP_NODE_STAT, name)->reply.rc == LEASE_OK;
+}
+
+/* Moves d to and fro, and leaves it for STAY_MS in each cell.  Returns the cell that has it. */
+static struct cell *commute(const struct pair *p, unsigned round_trips)
+{
+    for (unsigned i = 0; i < round_trips; i++) {
+        pass_both(p, STAY_MS);
+        move(p->east, p->west);
+        pass_both(p, STAY_MS);
+        move(p->west, p->east);
+    }
+    return p->east;
+}
+
+static void a_file_expires_on_time(void **state)
+{
+    (void)state;
+    struct pair p = group_start(1);
+    put_timed(p.east, "/ls/g/d/timed", 8 * STAY_MS + 50);
+    assert_true(exists(commute(&p, 4), "/ls/g/d/timed"));
+    pass_both(&p, 49);
+    assert_true(exists(p.east, "/ls/g/d/timed"));
+    pass_both(&p, 20);
+    assert_false(exists(p.east, "/ls/g/d/timed"));
+    pair_free(&p);
+}
+
+static void a_lock_delay_ends_on_time(void **state)
+{
+    (void)state;
+    struct pair p = group_start(1);
+    open_session(p.east, 0, 1, 11);
+    struct service_request failing = acquire_of(2, 11, "/ls/g/d/delayed");
+    failing.delay_ms = 8 * STAY_MS + 50;
+    execute(p.east, &failing);
+    while (status_of(p.east, 0).counts.delayed == 0) {
+        pass(p.east, 1);
+    }
+    commute(&p, 4);
+    pass_both(&p, 48);
+    assert_int_equal(status_of(p.east, 0).counts.delayed, 1);
+    pass_both(&p, 60);
+    assert_int_equal(status_of(p.east, 0).counts.delayed, 0);
+    pair_free(&p);
+}
+
+/* The destination's clock shows 0, because it has had no file that expires. */
+static void a_failover_keeps_the_time_of_the_old_cell(void **state)
+{
+    (void)state;
+    struct pair p = group_start(3);
+    put_timed(p.east, "/ls/g/d/timed", 60000);
+    pass(p.east, 55000);
+    move(p.east, p.west);
+    fail_over(p.west);
+    pass(p.west, 3000);
+    assert_true(exists(p.west, "/ls/g/d/timed"));
+    pass(p.west, 2100 + LEASE_CLOCK_STEP_MS);
+    assert_false(exists(p.west, "/ls/g/d/timed"));
+    pair_free(&p);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_file_expires_on_time),
+        cmocka_unit_test(a_lock_delay_ends_on_time),
+        cmocka_unit_test(a_failover_keeps_the_time_of_the_old_cell),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
