@@ -30,8 +30,9 @@ enum {
     /* The limit on how many directories a cell may list as about to migrate.  The cell announces
      * those migrations to its clients in advance. */
     GROUP_ANNOUNCED_MAX = 256,
-    /* A master cancels announced migrations if `lockctl group` has sent nothing for this long. */
-    GROUP_ANNOUNCE_MS = 30000,
+    /* A master cancels announced and frozen migrations if their mover has sent nothing for this
+     * long.  A live mover repeats an unanswered order after 2 s. */
+    GROUP_ANNOUNCE_MS = 3000,
 };
 
 /* The kinds of orders (requests from `lockctl group` to a cell).  Names in backquotes are members

@@ -91,7 +91,7 @@ void query_answer(struct service *s, struct bytes query, struct service_reply *r
 
 /* These maintain the timeouts after which the master cancels an abandoned migration.  Call
  * orders_begin() when this replica starts to serve as master, orders_applied() after each command,
- * and orders_queried() after each query. */
+ * and orders_queried() after each query and when an order arrives that may have to wait. */
 void orders_begin(struct service *s);
 void orders_applied(struct service *s, const struct lease_command *command);
 void orders_queried(struct service *s, enum group_step step);

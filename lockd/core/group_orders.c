@@ -81,6 +81,7 @@ static void request_order(struct service *s, const struct service_request *reque
     } else if (is_query) {
         read_request(s, s->now_ms, request, encode_short(&order, room));
     } else if (order.step == GROUP_FREEZE || order.step == GROUP_TAKE) {
+        orders_queried(s, order.step); /* GROUP_FREEZE may wait for clients' caches. */
         request_with_times(s, request, order);
     } else {
         commands_request(s, request, bytes_of(NULL, 0));

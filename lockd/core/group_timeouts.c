@@ -4,7 +4,9 @@
  *
  * The mover may die at any time.  So after a timeout the master itself resumes the writes that a
  * migration has paused (it "thaws" the "frozen" directory), and withdraws the announcements of
- * planned migrations.  Both actions are safe at any time, so neither depends on an accurate clock.
+ * planned migrations.  A withdrawal thaws too, so a directory doesn't stay frozen for the whole
+ * pause that the operator has allowed.  Both actions are safe at any time, so neither depends on an
+ * accurate clock.
  */
 #include "lockd/core/group.h"
 
@@ -34,6 +36,15 @@ struct orders {
     uint64_t relocations;
     uint8_t due[GROUP_MESSAGE_MAX - GROUP_PIECE_MAX];
 };
+
+/* Returns true for the steps that a mover sends to the source of an announced migration.  Others
+ * may come from clients, from monitoring, or from a mover that does something else. */
+static bool shows_mover(enum group_step step)
+{
+    return step == GROUP_ANNOUNCE || step == GROUP_WITHDRAW || step == GROUP_PROBE ||
+           step == GROUP_FREEZE || step == GROUP_READ || step == GROUP_GIVE || step == GROUP_ACK ||
+           step == GROUP_THAW;
+}
 
 static void postpone_withdrawal(struct service *s)
 {
@@ -74,10 +85,7 @@ void orders_applied(struct service *s, const struct lease_command *command)
         return;
     }
     const enum group_step step = order_step(command->order);
-    /* The master cancels migrations that are announced but not yet started if `lockctl group` sends
-     * no command for a while.  So each command restarts that timeout.  GROUP_TAKE is the exception,
-     * because any client may send it. */
-    if (step != GROUP_TAKE) {
+    if (shows_mover(step)) {
         postpone_withdrawal(s);
     }
     const uint64_t relocations = lease_group_migrations(s->state).count;
@@ -89,10 +97,7 @@ void orders_applied(struct service *s, const struct lease_command *command)
 
 void orders_queried(struct service *s, enum group_step step)
 {
-    /* The master cancels an announced migration if `lockctl group` stops working on it.  These two
-     * queries prove that it is still working, so they restart that timeout.  Other queries may come
-     * from mere monitoring. */
-    if (s->in_group && (step == GROUP_PROBE || step == GROUP_READ)) {
+    if (s->in_group && shows_mover(step)) {
         postpone_withdrawal(s);
     }
 }

@@ -228,7 +228,7 @@ struct mover {
         /* In this pass over the batch, at least one directory was migrated or skipped. */
         bool advanced;
         unsigned idle_turns, busy;
-        uint64_t announced_ms;
+        uint64_t checked_ms; /* When the destination last answered a check. */
     } window;
 
     struct {

@@ -8,6 +8,11 @@
  * which may take seconds.  So the mover announces a sliding window of directories at once.  Each
  * pass ("turn") refills the window, and migrates the directories whose holders are ready.  A
  * directory that must wait keeps its slot in the window without delaying the others.
+ *
+ * A client can't lock anything in an announced directory until it has a session at the destination.
+ * So the announcements must not outlast that cell.  While the mover waits for holders, it checks the
+ * destination, and withdraws them if it is silent.  While the mover waits for the destination
+ * itself, it sends nothing to the source, whose master then withdraws them.
  */
 #include "lockd/mover/internal.h"
 
@@ -28,7 +33,7 @@ enum {
      * this much with each such pass, up to POLL_MS_MAX. */
     POLL_MS = 20,
     POLL_MS_MAX = 250,
-    RENEW_MS = GROUP_ANNOUNCE_MS / 3,
+    CHECK_MS = 500, /* How often the mover checks the destination while it waits for holders. */
     PROGRESS_NOTE_MS = 2000,
     HOLDER_NOTE_MS = 5000,
 };
@@ -146,6 +151,13 @@ static void await_holder(struct mover *m, struct bytes label)
     next_slot(m);
 }
 
+static void forget_announcements(struct mover *m)
+{
+    for (uint32_t i = 0; i < m->window.count; i++) {
+        m->window.slots[i].announced = false;
+    }
+}
+
 static void on_attempt_ended(struct mover *m);
 
 static void migrate_again(struct mover *m)
@@ -175,10 +187,10 @@ static void on_refusal(struct mover *m, enum group_verdict verdict, struct bytes
     } else if ((verdict == GROUP_BUSY || verdict == GROUP_OUTDATED) && from->seal == 0 &&
                from->epoch == m->in_force.map.epoch && m->window.busy++ < BUSY_MAX) {
         /* Another mover is migrating a directory (GROUP_BUSY), or has cancelled the migrations that
-         * this mover announced (GROUP_OUTDATED).  In the second case they must be announced
-         * again. */
-        for (uint32_t i = 0; i < m->window.count; i++) {
-            m->window.slots[i].announced = m->window.slots[i].announced && verdict == GROUP_BUSY;
+         * this mover announced (GROUP_OUTDATED), as the source's master does if this mover is slow.
+         * They must then be announced again. */
+        if (verdict == GROUP_OUTDATED) {
+            forget_announcements(m);
         }
         mover_wait(m, 1 + m->random % BUSY_MS, begin_turn);
     } else if (!mover_await_twophase(m, verdict, migrate_again)) {
@@ -209,11 +221,34 @@ static void on_attempt_ended(struct mover *m)
 
 /* ------------------------------------------------- one pass over the window */
 
+static void await_destination(struct mover *m)
+{
+    mover_send(m, m->window.to, (struct group_order){.step = GROUP_LOOK}, begin_turn);
+}
+
+static void on_destination_checked(struct mover *m)
+{
+    if (m->answered) {
+        m->window.checked_ms = m->now_ms;
+        begin_turn(m);
+        return;
+    }
+    mover_note(m, "%.*s doesn't answer; the move waits for it, and %.*s serves as usual",
+               SHOWN(m->window.to->cell.name), SHOWN(m->window.from->cell.name));
+    forget_announcements(m);
+    mover_send(m, m->window.from, (struct group_order){.step = GROUP_WITHDRAW}, await_destination);
+}
+
 static void end_turn(struct mover *m)
 {
     if (m->window.advanced) {
         m->window.idle_turns = 0;
         begin_turn(m);
+        return;
+    }
+    if (m->now_ms - m->window.checked_ms >= CHECK_MS) {
+        mover_send_once(m, m->window.to, (struct group_order){.step = GROUP_LOOK},
+                        on_destination_checked);
         return;
     }
     const uint64_t wait_ms = (uint64_t)POLL_MS * ++m->window.idle_turns;
@@ -252,16 +287,12 @@ static void on_announced(struct mover *m)
         return;
     }
     current(m)->announced = true;
-    m->window.announced_ms = m->now_ms;
     next_slot(m);
 }
 
 static void announce_next(struct mover *m)
 {
-    /* Announce the pending migrations again periodically, because the source cell cancels them all
-     * if it gets no request about them for GROUP_ANNOUNCE_MS. */
-    const bool renew = m->now_ms - m->window.announced_ms >= RENEW_MS;
-    while (m->window.next < m->window.count && current(m)->announced && !renew) {
+    while (m->window.next < m->window.count && current(m)->announced) {
         m->window.next++;
     }
     if (m->window.next == m->window.count) {

@@ -263,6 +263,22 @@ static void the_master_withdraws(void **state)
     pair_free(&p);
 }
 
+static void a_silent_mover_ends_a_long_pause(void **state)
+{
+    (void)state;
+    struct pair p = group_start(1);
+    freeze(p.east, p.west, GROUP_FREEZE_MS_MAX);
+    pass(p.east, GROUP_ANNOUNCE_MS - 1);
+    order(p.east,
+          (struct group_order){.step = GROUP_READ, .migration = look(p.east).outgoing.number});
+    pass(p.east, GROUP_ANNOUNCE_MS - 1);
+    order(p.east, (struct group_order){.step = GROUP_DROP}); /* It concerns another migration. */
+    assert_int_equal(look(p.east).outgoing.phase, GROUP_PENDING);
+    pass(p.east, 1);
+    assert_int_equal(try_name(p.east, OP_NODE_PUT, "/ls/g/d/f")->reply.rc, LEASE_OK);
+    pair_free(&p);
+}
+
 static void a_full_cell_gives_but_takes_nothing(void **state)
 {
     (void)state;
@@ -296,6 +312,7 @@ int main(void)
         cmocka_unit_test(deadlines_move_with_the_directory),
         cmocka_unit_test(the_master_thaws),
         cmocka_unit_test(the_master_withdraws),
+        cmocka_unit_test(a_silent_mover_ends_a_long_pause),
         cmocka_unit_test(a_full_cell_gives_but_takes_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
