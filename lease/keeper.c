@@ -44,6 +44,7 @@ struct deadline {
     };
     uint32_t keepalives; /* How many are read and not yet answered. */
     bool proposed;       /* Its command is proposed, and not yet applied. */
+    bool overdue;        /* Of a file or a lock-delay: it has passed, and `due` is for a retry. */
 };
 
 /* Deadlines that count, the earliest first. */
@@ -222,6 +223,7 @@ static struct deadline *start(struct keeper *k, struct deadline_id id, uint64_t 
     }
     unschedule(k, deadline);
     deadline->due = (int64_t)(now_ms + span_ms) - (int64_t)k->away_ms;
+    deadline->overdue = false;
     set_proposed(k, deadline, /* proposed= */ false);
     schedule(k, deadline);
     return deadline;
@@ -480,7 +482,8 @@ bool keeper_expiring(const struct keeper *k, uint64_t session)
 static uint64_t left_ms(const struct keeper *k, struct deadline_id id, uint64_t now_ms)
 {
     const struct deadline *deadline = find(k, id);
-    if (deadline == NULL || deadline->proposed || due_ms(k, deadline) <= now_ms) {
+    if (deadline == NULL || deadline->proposed || deadline->overdue ||
+        due_ms(k, deadline) <= now_ms) {
         return 0;
     }
     return due_ms(k, deadline) - now_ms;
@@ -527,6 +530,13 @@ uint64_t keeper_delay_left_ms(const struct keeper *k, uint64_t instance, uint64_
                               uint64_t now_ms)
 {
     return left_ms(k, delay_id(instance, number), now_ms);
+}
+
+uint64_t keeper_delay_rest_ms(const struct keeper *k, uint64_t instance, uint64_t number,
+                              uint64_t now_ms)
+{
+    const uint64_t rate = (uint64_t)PPM + k->drift_ppm;
+    return (keeper_delay_left_ms(k, instance, number, now_ms) * PPM + rate - 1) / rate;
 }
 
 /* -------------------------------------------------------------------- time */
@@ -620,6 +630,16 @@ void keeper_postpone(struct keeper *k, const struct lease_command *command)
         assert(deadline->proposed);
         set_proposed(k, deadline, /* proposed= */ false);
         schedule(k, deadline);
+    }
+}
+
+void keeper_defer(struct keeper *k, const struct lease_command *command, uint64_t until_ms)
+{
+    struct deadline *passed = find_proposed(k, command);
+    if (passed != NULL) {
+        passed->due = (int64_t)until_ms - (int64_t)k->away_ms;
+        passed->overdue = passed->id.kind != OF_SESSION;
+        keeper_postpone(k, command);
     }
 }
 

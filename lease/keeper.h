@@ -75,6 +75,11 @@ uint64_t keeper_timer_left_ms(const struct keeper *k, uint64_t instance, uint64_
 uint64_t keeper_delay_left_ms(const struct keeper *k, uint64_t instance, uint64_t number,
                               uint64_t now_ms);
 
+/* The lock-delay with which another cell can continue this one: what is left, without the allowance
+ * for drift, which that cell adds again. */
+uint64_t keeper_delay_rest_ms(const struct keeper *k, uint64_t instance, uint64_t number,
+                              uint64_t now_ms);
+
 /* Call when a KeepAlive is read. True: the session is not due until keeper_keepalive_answered()
  * is called for this KeepAlive. False: the session is expiring, and the KeepAlive must wait for
  * the outcome. */
@@ -88,6 +93,10 @@ void keeper_keepalive_answered(struct keeper *k, uint64_t session, uint32_t leas
 /* A command from keeper_due() can't be proposed yet. Its deadline counts again, and
  * keeper_due() returns the command again unless the deadline is extended or removed before. */
 void keeper_postpone(struct keeper *k, const struct lease_command *command);
+
+/* Like keeper_postpone(), but keeper_due() returns other commands until `until_ms`. A lock-delay or
+ * a time to live still has nothing left meanwhile. */
+void keeper_defer(struct keeper *k, const struct lease_command *command, uint64_t until_ms);
 
 /* Is the expiry of the session proposed and not yet applied? */
 bool keeper_expiring(const struct keeper *k, uint64_t session);

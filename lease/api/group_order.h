@@ -17,7 +17,8 @@
 enum {
     /* The most bytes of data in one message to or from a cell.  Larger data is sent in pieces. */
     GROUP_PIECE_MAX = 256 * 1024,
-    /* The largest directory that can migrate: its serialised size, and its number of nodes. */
+    /* A directory is "large" above this serialised size or number of nodes.  It then migrates only
+     * with orders that have `large` set. */
     GROUP_MIGRATION_BYTES_MAX = 8 * 1024 * 1024,
     GROUP_MIGRATION_NODES_MAX = 20000,
     /* The most data of GROUP_READ_ACLS and GROUP_COPY_ACLS: the largest file, with its names. */
@@ -27,6 +28,7 @@ enum {
     /* How long a migration may pause the writes to a directory before the master cancels it. */
     GROUP_FREEZE_MS_DEFAULT = 800,
     GROUP_FREEZE_MS_MAX = 60000,
+    GROUP_LARGE_FREEZE_MS_MAX = 3600000,
     /* The limit on how many directories a cell may list as about to migrate.  The cell announces
      * those migrations to its clients in advance. */
     GROUP_ANNOUNCED_MAX = 256,
@@ -134,6 +136,10 @@ struct group_order {
     /* GROUP_FREEZE, GROUP_TAKE: preserve all that has passed of times to live and lock-delays.  The
      * master sets this from PAXOS_LEVEL_ACL_COPIES on, whatever the sender has asked for. */
     bool exact_times;
+    /* GROUP_PROBE, GROUP_FREEZE, GROUP_PIECE, GROUP_FULL: the directory may be large.  An older
+     * master would log the flag unchecked, and its replicas would diverge.  So set it only for a
+     * cell that has answered GROUP_PROBE with a struct group_size. */
+    bool large;
     union {
         struct {
             bool next; /* Return the next map of a change in progress, not the map in force. */
@@ -184,8 +190,6 @@ struct group_order {
         struct {
             /* The master cancels the migration after this long; 0 selects the default. */
             uint64_t duration_ms;
-            /* The directory may exceed the usual limits.  Needs PAXOS_LEVEL_ACL_COPIES. */
-            bool large;
         } freeze;
         struct {
             uint64_t epoch; /* The epoch of the source's map; the destination's must be equal. */
@@ -314,8 +318,18 @@ struct group_report {
         /* For the query GROUP_PROBE with the verdict GROUP_UNBOUND: the label of a session that
          * delays the migration, because its client has no session at the destination cell yet. */
         struct bytes unbound_label;
+        /* For GROUP_PROBE with any other verdict: an encoded struct group_size.  Empty below
+         * PAXOS_LEVEL_ACL_COPIES. */
+        struct bytes size;
         struct bytes piece; /* GROUP_READ: the requested piece of the serialised directory. */
     };
+};
+
+/* What a mover must know before it migrates a large directory. */
+struct group_size {
+    /* The directory's nodes and serialised size; 0 unless the verdict is GROUP_TOO_LARGE. */
+    uint64_t nodes, bytes;
+    uint64_t free_memory, free_disk; /* At the cell's master, in bytes; UINT64_MAX if unknown. */
 };
 
 static inline bool group_is_query(enum group_step step)
@@ -405,7 +419,6 @@ static inline struct group_raw_order group_order_to_raw(const struct group_order
         raw.flags = o->open.adopt;
     } else if (o->step == GROUP_FREEZE || o->step == GROUP_PROBE) {
         raw.amount = o->freeze.duration_ms;
-        raw.flags = o->freeze.large;
     } else if (o->step == GROUP_EXPECT) {
         raw.amount = o->expect.epoch;
     } else if (o->step == GROUP_PIECE) {
@@ -421,7 +434,7 @@ static inline struct group_raw_order group_order_to_raw(const struct group_order
     } else if (o->step == GROUP_HOLD) {
         raw.amount = o->hold.duration_ms;
     }
-    raw.flags |= o->exact_times ? GROUP_FLAG_EXACT_TIMES : 0;
+    raw.flags |= (o->exact_times ? GROUP_FLAG_EXACT_TIMES : 0) | (o->large ? GROUP_FLAG_LARGE : 0);
     return raw;
 }
 
@@ -457,7 +470,6 @@ static inline struct group_order group_order_from_raw(const struct group_raw_ord
         o.open.adopt = raw->flags;
     } else if (o.step == GROUP_FREEZE || o.step == GROUP_PROBE) {
         o.freeze.duration_ms = raw->amount;
-        o.freeze.large = (raw->flags & GROUP_FLAG_LARGE) != 0;
     } else if (o.step == GROUP_EXPECT) {
         o.expect.epoch = raw->amount;
     } else if (o.step == GROUP_PIECE) {
@@ -475,6 +487,9 @@ static inline struct group_order group_order_from_raw(const struct group_raw_ord
     }
     o.exact_times = (o.step == GROUP_FREEZE || o.step == GROUP_TAKE) &&
                     (raw->flags & GROUP_FLAG_EXACT_TIMES) != 0;
+    o.large = (o.step == GROUP_PROBE || o.step == GROUP_FREEZE || o.step == GROUP_PIECE ||
+               o.step == GROUP_FULL) &&
+              (raw->flags & GROUP_FLAG_LARGE) != 0;
     return o;
 }
 
@@ -539,6 +554,24 @@ static inline bool group_migration_decode(struct reader *r, struct group_migrati
     ret_migration->name = read_bytes(r);
     return phase <= GROUP_COMMITTED && ret_migration->name.size <= GROUP_TOP_MAX &&
            (phase != GROUP_COMMITTED || ret_migration->name.size > 0);
+}
+
+static inline void group_size_encode(const struct group_size *size, struct writer *w)
+{
+    write_u64(w, size->nodes);
+    write_u64(w, size->bytes);
+    write_u64(w, size->free_memory);
+    write_u64(w, size->free_disk);
+}
+
+static inline bool group_size_decode(struct bytes bytes, struct group_size *ret_size)
+{
+    struct reader r = reader_over(bytes);
+    ret_size->nodes = read_u64(&r);
+    ret_size->bytes = read_u64(&r);
+    ret_size->free_memory = read_u64(&r);
+    ret_size->free_disk = read_u64(&r);
+    return !r.failed;
 }
 
 static inline void group_report_encode(const struct group_report *report, struct writer *w)

@@ -41,7 +41,7 @@ static void update_delay(const struct keeper *k, uint64_t now_ms,
 {
     struct reader r = reader_over(bytes_of(field, countdown_size(countdown)));
     const uint64_t delay_ms = read_u32(&r);
-    const uint64_t left_ms = keeper_delay_left_ms(k, countdown->instance, countdown->claim, now_ms);
+    const uint64_t left_ms = keeper_delay_rest_ms(k, countdown->instance, countdown->claim, now_ms);
     struct writer w = writer_over(field, countdown_size(countdown));
     write_u32(&w, (uint32_t)min_of(delay_ms, left_ms + ROUNDING_MS));
 }

@@ -127,10 +127,18 @@ struct lease_group_pending {
     uint64_t frozen;
     /* How long writes may stay paused before the master cancels the migration. */
     uint32_t freeze_ms;
+    uint32_t frozen_pieces; /* The size of the frozen directory's payload; 0 if there is none. */
     bool announced;     /* Migrations have been announced to clients, and are still pending. */
 };
 
 struct lease_group_pending lease_group_pending(const struct lease_state *l);
+
+/* Returns true if `command`, which the keeper has returned, may change the frozen directory and so
+ * cancel its migration. */
+bool lease_group_would_cancel(const struct lease_state *l, const struct lease_command *command);
+
+/* Returns the nodes and the serialised size of the top-level directory `name`, which must exist. */
+struct group_size lease_group_measure(const struct lease_state *l, struct bytes name);
 
 enum { LEASE_GROUP_REPORT_MAX = GROUP_MESSAGE_MAX - GROUP_PIECE_MAX };
 

@@ -34,7 +34,10 @@ enum {
      * cell skips this many revisions, and its revisions then exceed any that clients saw at the
      * source. */
     GROUP_REVISION_GAP = 1 << 20,
+    GROUP_LARGE_REVISION_GAP = 1 << 28, /* A large directory may be frozen for many minutes. */
     GROUP_PIECES_MAX = GROUP_MIGRATION_BYTES_MAX / GROUP_PIECE_MAX,
+    /* 16 GiB.  A directory with all that the limits of a cell allow has less than 12 GiB. */
+    GROUP_LARGE_PIECES_MAX = 1 << 16,
     /* When a session's request is paused or redirected, its later requests are held back so that
      * they stay in order.  The cell tracks at most this many request numbers per session for that
      * purpose, which suffices because a session can't have more requests unanswered. */
@@ -151,7 +154,7 @@ struct piece {
     struct record record;
     uint64_t checksum;
     uint32_t size;
-    /* This many structs countdown follow `data`.  They aren't stored, so a loaded piece has none. */
+    /* This many structs countdown follow `data`.  They aren't stored, so a load drops them. */
     uint32_t countdowns_count;
     uint8_t data[];
 };
@@ -324,7 +327,7 @@ void acl_page_append(const struct lease_state *l, const struct group_order *quer
 /* Checks whether the directory `name` is ready to start migrating, and returns GROUP_DONE or the
  * obstacle.  GROUP_UNBOUND means that a client holds a lock or an ephemeral node in the directory,
  * but has no session at the destination yet; `ret_label` is then the label of its session here. */
-enum group_verdict migration_probe(const struct lease_state *l, struct bytes name,
+enum group_verdict migration_probe(const struct lease_state *l, struct bytes name, bool large,
                                    struct bytes *ret_label);
 void announcements_withdraw_all(struct lease_state *l);
 
@@ -366,12 +369,14 @@ struct migration_header {
     uint64_t number, revision, instances, acls;
 };
 
-/* Checks whether the directory `top` can migrate to the cell `peer`, and computes its serialised
- * size.  Returns GROUP_DONE, GROUP_TOO_LARGE or GROUP_UNBOUND.  GROUP_UNBOUND means that a client
- * holds a lock or an ephemeral node in the directory, but has no session in `peer` yet to inherit
- * it.  `ret_label` is then the label of the client's session here. */
-enum group_verdict migration_measure(const struct lease_state *l, const struct node *top,
-                                     uint64_t peer, size_t *ret_size, struct bytes *ret_label);
+/* Returns true if the directory `top` exceeds GROUP_MIGRATION_NODES_MAX or
+ * GROUP_MIGRATION_BYTES_MAX.  Looks at no more nodes than that. */
+bool directory_is_large(const struct lease_state *l, const struct node *top);
+
+/* Returns a session that holds a lock or an ephemeral node in the directory `top`, but has no
+ * session in the cell `peer` yet to inherit it; NULL if there is none. */
+const struct session *directory_find_unbound(const struct lease_state *l, const struct node *top,
+                                             uint64_t peer, bool large);
 
 /* Serialises the directory `top`, and stores the bytes for the outgoing migration, whose `number`
  * and `peer` must already be set.  `freeze` is the order GROUP_FREEZE. */
@@ -390,10 +395,11 @@ const struct node *directory_next(const struct node *top, const struct node *nod
 bool migration_read_header(struct reader *r, struct migration_header *ret_header);
 
 /* Validates the serialised directory that a migration has stored, and returns GROUP_DONE if it is
- * well formed.  With `must_fit`, also checks that this cell has room for the directory, the same
- * ACLs as the source, and the same principal for each lock holder. */
+ * well formed.  `full` is NULL or the order GROUP_FULL.  With the order, also checks that this cell
+ * has room for the directory, the same ACLs as the source, and the same principal for each lock
+ * holder. */
 enum group_verdict migration_check(const struct lease_state *l, const struct migration *migration,
-                                   bool must_fit);
+                                   const struct group_order *full);
 
 /* Recreates a migration's directory from its serialised form, which migration_check() must have
  * accepted, and records the arrival in the event history. `orphan` means that the migration's other

@@ -103,7 +103,7 @@ enum group_verdict order_withdraw(struct lease_state *l, const struct lease_at *
     return GROUP_DONE;
 }
 
-enum group_verdict migration_probe(const struct lease_state *l, struct bytes name,
+enum group_verdict migration_probe(const struct lease_state *l, struct bytes name, bool large,
                                    struct bytes *ret_label)
 {
     const struct group *g = l->group;
@@ -117,8 +117,12 @@ enum group_verdict migration_probe(const struct lease_state *l, struct bytes nam
     if (g->outgoing.phase != GROUP_IDLE) {
         return group_is_frozen(g, name) ? GROUP_DONE : GROUP_BUSY;
     }
-    size_t size;
-    return migration_measure(l, top, g->announced_to, &size, ret_label);
+    if (!large && directory_is_large(l, top)) {
+        return GROUP_TOO_LARGE;
+    }
+    const struct session *unbound = directory_find_unbound(l, top, g->announced_to, large);
+    *ret_label = unbound == NULL ? bytes_of(NULL, 0) : session_label(unbound);
+    return unbound == NULL ? GROUP_DONE : GROUP_UNBOUND;
 }
 
 enum group_verdict order_freeze(struct lease_state *l, const struct lease_at *at,
@@ -128,9 +132,10 @@ enum group_verdict order_freeze(struct lease_state *l, const struct lease_at *at
     struct group *g = l->group;
     const uint64_t duration_ms = order->freeze.duration_ms;
     struct bytes label;
-    const enum group_verdict verdict = duration_ms > GROUP_FREEZE_MS_MAX
-                                           ? GROUP_MALFORMED
-                                           : migration_probe(l, order->name, &label);
+    const enum group_verdict verdict =
+        duration_ms > (order->large ? GROUP_LARGE_FREEZE_MS_MAX : GROUP_FREEZE_MS_MAX)
+            ? GROUP_MALFORMED
+            : migration_probe(l, order->name, order->large, &label);
     if (verdict != GROUP_DONE || g->outgoing.phase != GROUP_IDLE) {
         return verdict;
     }
@@ -267,7 +272,8 @@ enum group_verdict order_piece(struct lease_state *l, const struct lease_at *at,
         return GROUP_DONE;
     }
     if (migration->phase != GROUP_PENDING || order->piece.index > migration->pieces ||
-        order->piece.data.size == 0 || migration->pieces == GROUP_PIECES_MAX) {
+        order->piece.data.size == 0 ||
+        migration->pieces >= (order->large ? GROUP_LARGE_PIECES_MAX : GROUP_PIECES_MAX)) {
         return GROUP_MALFORMED;
     }
     piece_add(l, migration->ticket.number, migration->pieces++, order->piece.data);
@@ -282,9 +288,8 @@ enum group_verdict order_full(struct lease_state *l, const struct lease_at *at,
     if (!is_incoming(l->group, order->ticket)) {
         return GROUP_OUTDATED;
     }
-    const enum group_verdict verdict = migration->phase == GROUP_COMMITTED
-                                           ? GROUP_DONE
-                                           : migration_check(l, migration, /* must_fit= */ true);
+    const enum group_verdict verdict =
+        migration->phase == GROUP_COMMITTED ? GROUP_DONE : migration_check(l, migration, order);
     if (verdict == GROUP_DONE) {
         migration->phase = GROUP_COMMITTED;
     }

@@ -50,57 +50,100 @@ static const struct claim *first_claim(const struct node *node)
 
 /* ----------------------------------------------------------------- measure */
 
-struct measure {
-    const struct lease_state *l;
-    uint64_t peer;
-    size_t size;
-    /* A session that holds a lock or an ephemeral node in the directory, but has no session in the
-     * destination cell to inherit it; NULL if there is none. */
-    const struct session *unbound;
-};
-
-static void measure_holder(struct measure *m, const struct session *session)
+static size_t measure_node(const struct lease_state *l, const struct node *node)
 {
-    m->size += session_principal(session).size;
-    if (binding_partner(m->l, session->record.key.id, m->peer) == 0) {
-        m->unbound = session;
-    }
-}
-
-static void measure_node(struct measure *m, const struct node *node)
-{
-    m->size += (size_t)NODE_SIZE + node->name_size + owner_of(node).size + node->content_size;
+    size_t size = (size_t)NODE_SIZE + node->name_size + owner_of(node).size + node->content_size;
     for (int right = 0; right < LEASE_RIGHTS; right++) {
-        m->size += acls_name(node->acls, (enum lease_right)right).size;
+        size += acls_name(node->acls, (enum lease_right)right).size;
     }
     for (const struct claim *c = first_claim(node); c != NULL; c = unless_waiter(c->next)) {
-        m->size += CLAIM_SIZE + claim_text_size(c);
+        size += CLAIM_SIZE + claim_text_size(c);
         if (c->state == CLAIM_HELD) {
-            const struct session *session = session_find(m->l, c->session);
-            m->size += session_label(session).size;
-            measure_holder(m, session);
+            const struct session *session = session_find(l, c->session);
+            size += session_label(session).size + session_principal(session).size;
         }
     }
     for (const struct opener *opener = node->openers; opener != NULL; opener = opener->next) {
-        m->size += HOLDER_SIZE;
-        measure_holder(m, opener->session);
+        size += HOLDER_SIZE + session_principal(opener->session).size;
     }
+    return size;
 }
 
-enum group_verdict migration_measure(const struct lease_state *l, const struct node *top,
-                                     uint64_t peer, size_t *ret_size, struct bytes *ret_label)
+/* Stops as soon as it has counted more than `nodes_max` nodes. */
+static struct group_size measure(const struct lease_state *l, const struct node *top,
+                                 uint64_t nodes_max)
 {
-    struct measure m = {.l = l, .peer = peer, .size = HEADER_SIZE};
-    uint32_t nodes = 0;
-    for (const struct node *node = top; node != NULL; node = directory_next(top, node)) {
-        measure_node(&m, node);
-        if (++nodes > GROUP_MIGRATION_NODES_MAX || m.size > GROUP_MIGRATION_BYTES_MAX) {
-            return GROUP_TOO_LARGE;
+    struct group_size size = {.bytes = HEADER_SIZE};
+    for (const struct node *node = top; node != NULL && size.nodes <= nodes_max;
+         node = directory_next(top, node)) {
+        size.nodes++;
+        size.bytes += measure_node(l, node);
+    }
+    return size;
+}
+
+bool directory_is_large(const struct lease_state *l, const struct node *top)
+{
+    const struct group_size size = measure(l, top, GROUP_MIGRATION_NODES_MAX);
+    return size.nodes > GROUP_MIGRATION_NODES_MAX || size.bytes > GROUP_MIGRATION_BYTES_MAX;
+}
+
+struct group_size lease_group_measure(const struct lease_state *l, struct bytes name)
+{
+    return measure(l, node_child(l->root, name), /* nodes_max= */ UINT64_MAX);
+}
+
+/* ----------------------------------------------------------------- holders */
+
+static const struct session *unbound_at(const struct lease_state *l, const struct node *node,
+                                        uint64_t peer)
+{
+    for (const struct claim *c = first_claim(node); c != NULL; c = unless_waiter(c->next)) {
+        if (c->state == CLAIM_HELD && binding_partner(l, c->session, peer) == 0) {
+            return session_find(l, c->session);
         }
     }
-    *ret_size = m.size;
-    *ret_label = m.unbound == NULL ? bytes_of(NULL, 0) : session_label(m.unbound);
-    return m.unbound == NULL ? GROUP_DONE : GROUP_UNBOUND;
+    for (const struct opener *opener = node->openers; opener != NULL; opener = opener->next) {
+        if (binding_partner(l, opener->session->record.key.id, peer) == 0) {
+            return opener->session;
+        }
+    }
+    return NULL;
+}
+
+/* Looks at each node of the cell that has a record of this kind, RECORD_CLAIM or RECORD_OPENER. */
+static const struct session *unbound_among(const struct lease_state *l, enum record_kind kind,
+                                           const struct node *top, uint64_t peer)
+{
+    const struct session *unbound = NULL;
+    struct record *record = record_from(l, (struct record_key){.kind = kind});
+    while (record != NULL && unbound == NULL) {
+        const struct node *node =
+            kind == RECORD_CLAIM ? claim_of(record)->node : opener_of(record)->node;
+        const struct node *up = node;
+        while (up != NULL && up != top) {
+            up = up->parent;
+        }
+        unbound = up == top ? unbound_at(l, node, peer) : NULL;
+        record = record_from(l, (struct record_key){.kind = kind, .id = record->key.id + 1});
+    }
+    return unbound;
+}
+
+const struct session *directory_find_unbound(const struct lease_state *l, const struct node *top,
+                                             uint64_t peer, bool large)
+{
+    /* A mover asks several times a second while it waits, so avoid walking a large directory. */
+    if (large) {
+        const struct session *unbound = unbound_among(l, RECORD_CLAIM, top, peer);
+        return unbound != NULL ? unbound : unbound_among(l, RECORD_OPENER, top, peer);
+    }
+    const struct session *unbound = NULL;
+    for (const struct node *node = top; node != NULL && unbound == NULL;
+         node = directory_next(top, node)) {
+        unbound = unbound_at(l, node, peer);
+    }
+    return unbound;
 }
 
 /* -------------------------------------------------------------------- pack */
@@ -239,15 +282,12 @@ void migration_pack(struct lease_state *l, const struct node *top,
                     const struct group_order *freeze)
 {
     const struct migration *migration = &l->group->outgoing;
-    size_t size = 0;
-    struct bytes label;
-    const enum group_verdict verdict = migration_measure(l, top, migration->peer, &size, &label);
-    assert(verdict == GROUP_DONE);
-
+    const size_t size = measure(l, top, /* nodes_max= */ UINT64_MAX).bytes;
+    const uint64_t gap = freeze->large ? GROUP_LARGE_REVISION_GAP : GROUP_REVISION_GAP;
     struct packing p = {.l = l, .w = writer_over(memory_allocate(l, size), size)};
     write_u8(&p.w, MIGRATION_FORMAT);
     write_u64(&p.w, migration->number);
-    write_u64(&p.w, l->counters.revision + GROUP_REVISION_GAP);
+    write_u64(&p.w, l->counters.revision + gap);
     write_u64(&p.w, l->counters.instances);
     write_u64(&p.w, group_acls_digest(l));
     for (const struct node *node = top; node != NULL; node = directory_next(top, node)) {
@@ -257,7 +297,7 @@ void migration_pack(struct lease_state *l, const struct node *top,
 
     /* Shorter pieces must not become more than the destination accepts. */
     const bool has_slack = size + GROUP_PIECES_MAX * sizeof(uint64_t) <= GROUP_MIGRATION_BYTES_MAX;
-    store_pieces(&p, freeze->exact_times && has_slack);
+    store_pieces(&p, freeze->exact_times && (freeze->large || has_slack));
     memory_release(l, p.w.data, size);
     memory_release(l, p.countdowns, p.countdowns_capacity * sizeof *p.countdowns);
 }

@@ -352,6 +352,19 @@ static bool holds_something_in(const struct group *g, const struct session *sess
     return false;
 }
 
+bool lease_group_would_cancel(const struct lease_state *l, const struct lease_command *command)
+{
+    if (command->type == LEASE_CMD_SESSION_EXPIRE) {
+        const struct session *session = session_find(l, command->target.session);
+        return session != NULL && holds_something_in(l->group, session, group_is_frozen);
+    }
+    const uint64_t instance = command->type == LEASE_CMD_NODE_OLD     ? command->node_old.instance
+                              : command->type == LEASE_CMD_DELAY_OVER ? command->delay_over.instance
+                                                                      : 0;
+    const struct node *node = node_find_instance(l, instance);
+    return node != NULL && group_is_frozen(l->group, top_of(node));
+}
+
 uint64_t lease_group_bind_target(const struct lease_state *l, uint64_t id)
 {
     const struct group *g = l->group;

@@ -62,6 +62,7 @@ struct lease_group_pending lease_group_pending(const struct lease_state *l)
     return (struct lease_group_pending){
         .frozen = g->outgoing.phase == GROUP_PENDING ? g->outgoing.number : 0,
         .freeze_ms = g->freeze_ms,
+        .frozen_pieces = g->outgoing.phase == GROUP_PENDING ? g->outgoing.pieces : 0,
         .announced = g->announced_count > 0,
     };
 }
@@ -155,7 +156,7 @@ static enum group_verdict answer(const struct lease_state *l, const struct group
         return acl_page_query_valid(query) ? GROUP_DONE : GROUP_MALFORMED;
     }
     if (query->step == GROUP_PROBE) {
-        return migration_probe(l, query->name, &report->unbound_label);
+        return migration_probe(l, query->name, query->large, &report->unbound_label);
     }
     const struct migration *migration = &l->group->outgoing;
     if (migration->phase == GROUP_IDLE || migration->number != query->migration) {

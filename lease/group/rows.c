@@ -74,7 +74,7 @@ size_t group_record_size(const struct record *record)
 static bool load_migration(struct reader *r, struct migration *ret_migration)
 {
     struct group_migration row;
-    if (!group_migration_decode(r, &row) || row.pieces > GROUP_PIECES_MAX) {
+    if (!group_migration_decode(r, &row) || row.pieces > GROUP_LARGE_PIECES_MAX) {
         return false;
     }
     *ret_migration = (struct migration){.phase = row.phase,
@@ -155,7 +155,7 @@ static struct record *load_piece(struct lease_state *l, struct record_key key, s
 {
     const uint64_t checksum = read_u64(r);
     const struct bytes data = read_bytes(r);
-    const bool valid = read_done(r) && key.sub < GROUP_PIECES_MAX && data.size > 0 &&
+    const bool valid = read_done(r) && key.sub < GROUP_LARGE_PIECES_MAX && data.size > 0 &&
                        data.size <= GROUP_PIECE_MAX && checksum == content_checksum(data);
     return valid ? &piece_add(l, key.id, (uint32_t)key.sub, data)->record : NULL;
 }
@@ -200,9 +200,9 @@ static bool pieces_consistent(const struct lease_state *l)
     return count == (uint64_t)(g->seal != 0) + g->outgoing.pieces + g->incoming.pieces &&
            (g->seal == 0 || group_map_parse(piece_data(l, g->seal, 0), &next)) &&
            (g->outgoing.phase == GROUP_IDLE ||
-            migration_check(l, &g->outgoing, /* must_fit= */ false) == GROUP_DONE) &&
+            migration_check(l, &g->outgoing, /* full= */ NULL) == GROUP_DONE) &&
            (g->incoming.phase != GROUP_COMMITTED ||
-            migration_check(l, &g->incoming, /* must_fit= */ false) == GROUP_DONE);
+            migration_check(l, &g->incoming, /* full= */ NULL) == GROUP_DONE);
 }
 
 /* Checks invariant L25.  A cell may have announced migrations only if it is a member of the group

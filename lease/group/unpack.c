@@ -241,7 +241,8 @@ static bool check_node(struct unpack_check *c)
     c->openers += openers;
     c->has_implicit = c->has_implicit || n.lifetime == NODE_IMPLICIT;
     c->bytes += n.content.size;
-    return !c->r.failed && ++c->nodes <= GROUP_MIGRATION_NODES_MAX;
+    c->nodes++;
+    return !c->r.failed;
 }
 
 /* Checks that this cell can accept the directory: it has the same ACLs and principals as the
@@ -269,7 +270,7 @@ static enum group_verdict check_fit(const struct unpack_check *c)
 }
 
 enum group_verdict migration_check(const struct lease_state *l, const struct migration *migration,
-                                   bool must_fit)
+                                   const struct group_order *full)
 {
     struct lease_state *allocating = (struct lease_state *)l;
     const struct bytes payload = join_pieces(allocating, migration);
@@ -280,7 +281,10 @@ enum group_verdict migration_check(const struct lease_state *l, const struct mig
         valid = check_node(&c);
     }
     memory_release(allocating, (void *)payload.data, payload.size);
-    return !valid ? GROUP_MALFORMED : must_fit ? check_fit(&c) : GROUP_DONE;
+    if (!valid || (full != NULL && !full->large && c.nodes > GROUP_MIGRATION_NODES_MAX)) {
+        return GROUP_MALFORMED;
+    }
+    return full != NULL ? check_fit(&c) : GROUP_DONE;
 }
 
 /* ------------------------------------------------------------------ unpack */

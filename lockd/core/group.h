@@ -91,10 +91,13 @@ void query_answer(struct service *s, struct bytes query, struct service_reply *r
 
 /* These maintain the timeouts after which the master cancels an abandoned migration.  Call
  * orders_begin() when this replica starts to serve as master, orders_applied() after each command,
- * and orders_queried() after each query and when an order arrives that may have to wait. */
+ * and orders_requested() when a query or GROUP_FREEZE arrives, which may have to wait. */
 void orders_begin(struct service *s);
 void orders_applied(struct service *s, const struct lease_command *command);
-void orders_queried(struct service *s, enum group_step step);
+void orders_requested(struct service *s, enum group_step step);
+
+/* The event loop was blocked for `away_ms`, and so couldn't receive anything from the mover. */
+void orders_add_away(struct service *s, uint64_t away_ms);
 
 /* Returns the time at which the master must next cancel a migration that has stalled, or that was
  * announced but never started.  Returns UINT64_MAX if there is no such migration. */
@@ -104,6 +107,10 @@ uint64_t orders_wake_ms(const struct service *s);
  * for the master to propose, and returns true.  The command's content is valid until the next
  * call. */
 bool orders_due(struct service *s, struct lease_command *ret_command);
+
+/* If the keeper's `command` would cancel a migration for which the operator has allowed a long
+ * pause, hands the command back to the keeper for later, and returns true. */
+bool orders_defer(struct service *s, const struct lease_command *command);
 
 void orders_init(struct service *s);
 void orders_free(struct service *s);

@@ -76,12 +76,14 @@ static void request_order(struct service *s, const struct service_request *reque
         order.step == GROUP_GIVE_UP ||
         (order.step == GROUP_READ_ACLS && order.acls.data.size > LEASE_PATH_MAX)) {
         reply_to(s, request, SERVICE_BAD_ORDER);
-    } else if (order.step == GROUP_COPY_ACLS && s->level < PAXOS_LEVEL_ACL_COPIES) {
+    } else if ((order.step == GROUP_COPY_ACLS || order.large) &&
+               s->level < PAXOS_LEVEL_ACL_COPIES) {
         reply_to(s, request, SERVICE_NOT_POSSIBLE)->members_rc = PAXOS_OLD_LEVEL;
     } else if (is_query) {
+        orders_requested(s, order.step);
         read_request(s, s->now_ms, request, encode_short(&order, room));
     } else if (order.step == GROUP_FREEZE || order.step == GROUP_TAKE) {
-        orders_queried(s, order.step); /* GROUP_FREEZE may wait for clients' caches. */
+        orders_requested(s, order.step);
         request_with_times(s, request, order);
     } else {
         commands_request(s, request, bytes_of(NULL, 0));
@@ -150,6 +152,21 @@ void order_answer(struct service *s, const struct lease_result *result, struct s
     }
 }
 
+/* Replaces the empty `data` with which the encoded report in `w` ends. */
+static void append_size(const struct service *s, struct bytes name, enum group_verdict verdict,
+                        struct writer *w)
+{
+    struct group_size size =
+        verdict == GROUP_TOO_LARGE ? lease_group_measure(s->state, name) : (struct group_size){0};
+    size.free_memory = s->free_memory == 0 ? UINT64_MAX : s->free_memory;
+    size.free_disk = s->free_disk == 0 ? UINT64_MAX : s->free_disk;
+    uint8_t room[sizeof size];
+    struct writer encoded = writer_over(room, sizeof room);
+    group_size_encode(&size, &encoded);
+    w->size -= sizeof(uint32_t);
+    write_bytes(w, bytes_of(room, encoded.size));
+}
+
 /* Adds what only the master has to the encoded report in `w`, which answers `query`. */
 static void complete_report(struct service *s, const struct group_order *query, struct writer *w)
 {
@@ -160,6 +177,9 @@ static void complete_report(struct service *s, const struct group_order *query, 
     if (query->step == GROUP_READ && report.verdict == GROUP_DONE) {
         lease_group_update_piece(s->state, s->keeper, s->now_ms, query->read.index,
                                  w->data + w->size - report.piece.size);
+    } else if (query->step == GROUP_PROBE && report.verdict != GROUP_UNBOUND &&
+               s->level >= PAXOS_LEVEL_ACL_COPIES) {
+        append_size(s, query->name, report.verdict, w);
     }
 }
 
@@ -174,5 +194,4 @@ void query_answer(struct service *s, struct bytes query, struct service_reply *r
     complete_report(s, &order, &w);
     assert(!w.failed);
     reply->report = bytes_of(w.data, w.size);
-    orders_queried(s, order.step);
 }

@@ -18,6 +18,10 @@ enum {
     /* If a newly elected master finds writes paused for a migration, it resumes them after at most
      * this long, because the writers have already had to wait for the election. */
     INHERITED_FREEZE_MS = 200,
+    /* Each step of a large migration may stall a cell, and with it the mover.  So the mover may be
+     * silent for this much longer for each piece of the payload, which is 1 s for 50 MiB. */
+    SILENCE_MS_PER_PIECE = 5,
+    DEFERRED_MS = 500, /* How often the master reconsiders an expiry in a frozen directory. */
 };
 
 /* The master's timeouts for migrations.  They are reset whenever this replica becomes master. */
@@ -46,10 +50,18 @@ static bool shows_mover(enum group_step step)
            step == GROUP_THAW;
 }
 
+static bool is_large(const struct lease_group_pending *pending)
+{
+    return pending->frozen_pieces > GROUP_MIGRATION_BYTES_MAX / GROUP_PIECE_MAX;
+}
+
 static void postpone_withdrawal(struct service *s)
 {
+    const struct lease_group_pending pending = lease_group_pending(s->state);
+    const uint64_t more_ms =
+        is_large(&pending) ? (uint64_t)pending.frozen_pieces * SILENCE_MS_PER_PIECE : 0;
     s->orders->withdraw_at_ms =
-        lease_group_pending(s->state).announced ? s->now_ms + GROUP_ANNOUNCE_MS : UINT64_MAX;
+        pending.announced ? s->now_ms + GROUP_ANNOUNCE_MS + more_ms : UINT64_MAX;
 }
 
 static void update_thaw_timeout(struct service *s, uint32_t freeze_ms_max)
@@ -70,7 +82,9 @@ void orders_begin(struct service *s)
     *s->orders = (struct orders){.thaw_at_ms = UINT64_MAX, .withdraw_at_ms = UINT64_MAX};
     if (s->in_group) {
         s->orders->relocations = lease_group_migrations(s->state).count;
-        update_thaw_timeout(s, INHERITED_FREEZE_MS);
+        /* Freezing a large directory may itself have caused the election, and would again. */
+        const struct lease_group_pending pending = lease_group_pending(s->state);
+        update_thaw_timeout(s, is_large(&pending) ? UINT32_MAX : INHERITED_FREEZE_MS);
         postpone_withdrawal(s);
     }
 }
@@ -80,7 +94,7 @@ void orders_applied(struct service *s, const struct lease_command *command)
     /* Writes to a directory are paused while it migrates, and a timeout limits that pause.  Update
      * the timeout after every command, because any command that does change the directory cancels
      * the migration. */
-    update_thaw_timeout(s, GROUP_FREEZE_MS_MAX);
+    update_thaw_timeout(s, /* freeze_ms_max= */ UINT32_MAX);
     if (command->type != LEASE_CMD_GROUP) {
         return;
     }
@@ -95,10 +109,17 @@ void orders_applied(struct service *s, const struct lease_command *command)
     s->orders->relocations = relocations;
 }
 
-void orders_queried(struct service *s, enum group_step step)
+void orders_requested(struct service *s, enum group_step step)
 {
     if (s->in_group && shows_mover(step)) {
         postpone_withdrawal(s);
+    }
+}
+
+void orders_add_away(struct service *s, uint64_t away_ms)
+{
+    if (s->orders->withdraw_at_ms != UINT64_MAX) {
+        s->orders->withdraw_at_ms += away_ms;
     }
 }
 
@@ -132,6 +153,19 @@ bool orders_due(struct service *s, struct lease_command *ret_command)
         .if_instance = LEASE_ANY,
         .group.cell = s->cell_id,
     };
+    return true;
+}
+
+/* A busy directory would otherwise never stay unchanged for long enough.  Sessions, lock-delays and
+ * files may always end late. */
+bool orders_defer(struct service *s, const struct lease_command *command)
+{
+    const struct lease_group_pending pending = lease_group_pending(s->state);
+    if (pending.frozen == 0 || pending.freeze_ms <= GROUP_FREEZE_MS_DEFAULT ||
+        !lease_group_would_cancel(s->state, command)) {
+        return false;
+    }
+    keeper_defer(s->keeper, command, s->now_ms + DEFERRED_MS);
     return true;
 }
 

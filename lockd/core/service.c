@@ -140,6 +140,11 @@ void service_set_shortages(struct service *s, unsigned shortages)
     service_update_mastership(s);
 }
 
+void service_set_free(struct service *s, enum paxos_shortage of, uint64_t free_bytes)
+{
+    *(of == PAXOS_MEMORY_LOW ? &s->free_memory : &s->free_disk) = max_of(free_bytes, 1);
+}
+
 /* Does the request name a node?  For some operations the name is optional. */
 static bool is_named(const struct service_request *request)
 {

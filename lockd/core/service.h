@@ -646,6 +646,10 @@ void service_peer_gone(struct service *s, uint64_t now_ms, paxos_id peer);
  * locks work, until a shortage is critical. */
 void service_set_shortages(struct service *s, unsigned shortages);
 
+/* How much memory (PAXOS_MEMORY_LOW) or disk space (PAXOS_DISK_LOW) this replica has left.  A mover
+ * asks the master for that before it migrates a large directory. */
+void service_set_free(struct service *s, enum paxos_shortage of, uint64_t free_bytes);
+
 /* Begins a clean shutdown: refuses new requests, completes those that are under way and
  * hands the mastership over.  The shutdown is complete when service_idle() returns true. */
 void service_hand_over(struct service *s, uint64_t now_ms);

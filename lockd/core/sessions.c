@@ -406,6 +406,7 @@ void sessions_add_away(struct service *s, uint64_t late_ms)
     stretch_late(s, late_ms);
     if (late_ms > AWAY_MS) {
         keeper_extend_all(s->keeper, late_ms);
+        orders_add_away(s, late_ms);
     }
 }
 
@@ -448,6 +449,9 @@ void sessions_admit(struct service *s)
     struct due_commands *due = &s->sessions->due;
     uint32_t admitted = due->first;
     for (uint32_t i = due->first; i < due->count; i++) {
+        if (s->in_group && orders_defer(s, &due->commands[i])) {
+            continue;
+        }
         if (is_admitted(s, &due->commands[i])) {
             due->commands[admitted++] = due->commands[i];
         } else {

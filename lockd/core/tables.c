@@ -13,6 +13,8 @@
 #include "paxos/base/hash.h"
 #include "paxos/base/pure.h"
 
+enum { KEPT_BYTES_MAX = 64 << 20 }; /* Larger buffers are freed after their checkpoint. */
+
 /* The rows of the last checkpoint. */
 struct set_copy {
     struct lease_row *rows;
@@ -161,6 +163,19 @@ const struct store_set *tables_take_set(struct service *s, paxos_slot trim)
     return &copy->set;
 }
 
+/* One command can change a whole directory, when it moves to another cell.  The buffers for such a
+ * checkpoint would otherwise stay forever. */
+static void release_oversized(struct service *s, struct set_copy *copy)
+{
+    if (copy->bytes_capacity + copy->rows_capacity * sizeof *copy->rows > KEPT_BYTES_MAX) {
+        table_free(s, copy->rows, copy->rows_capacity, sizeof *copy->rows);
+        table_free(s, copy->bytes, copy->bytes_capacity, 1);
+        copy->set.rows = copy->rows = NULL;
+        copy->bytes = NULL;
+        copy->rows_capacity = copy->bytes_capacity = copy->set.rows_count = 0;
+    }
+}
+
 void service_set_durable(struct service *s, uint64_t applied_slot)
 {
     struct tables *all = s->tables;
@@ -168,6 +183,7 @@ void service_set_durable(struct service *s, uint64_t applied_slot)
         return; /* An older set, or one that was reported before. */
     }
     all->copy.outstanding = false;
+    release_oversized(s, &all->copy);
     all->slot = applied_slot;
     paxos_mark_stored(s->paxos, applied_slot);
     if (all->copy.set.trim > 0) {

@@ -30,6 +30,7 @@ bool loop_report_free(struct loop *l, enum paxos_shortage low, enum paxos_shorta
                       uint64_t free_bytes, uint64_t reserve)
 {
     const unsigned before = l->shortages;
+    service_set_free(l->service, low, free_bytes);
     l->shortages = (before & ~(low | critical)) |
                    (loop_is_short(l, low, free_bytes, reserve) ? low : 0) |
                    (free_bytes < reserve / 2 ? critical : 0);

@@ -95,6 +95,7 @@ struct copy_list {
 struct window_slot {
     const struct copy *copy;
     bool announced;
+    bool large; /* The directory is large, and both cells can migrate it. */
     unsigned thaws;
     /* When the mover began to wait for a lock holder to open a session at the destination cell; 0
      * if it hasn't had to wait. */
@@ -228,6 +229,7 @@ struct mover {
         /* In this pass over the batch, at least one directory was migrated or skipped. */
         bool advanced;
         unsigned idle_turns, busy;
+        struct group_size size; /* Of the large directory that is being examined. */
         uint64_t checked_ms; /* When the destination last answered a check. */
     } window;
 
@@ -237,6 +239,7 @@ struct mover {
         uint64_t number, frozen_ms, took_ms;
         struct group_ticket ticket;
         uint32_t piece, pieces;
+        bool large;
         enum migration_result result;
         enum group_verdict verdict;
         mover_step *then;
@@ -393,6 +396,6 @@ void mover_migrate_all(struct mover *m);
 
 /* Makes one attempt to migrate a directory, whose migration must already be announced to the source
  * cell.  Then runs `then`, which finds the outcome in `m->migration.result`. */
-void mover_migrate(struct mover *m, const struct copy *copy, mover_step *then);
+void mover_migrate(struct mover *m, const struct copy *copy, bool large, mover_step *then);
 
 #endif

@@ -11,6 +11,8 @@
  */
 #include "lockd/mover/internal.h"
 
+#include "paxos/base/min_max.h"
+
 static void read_next(struct mover *m);
 
 static bool is_our_migration(const struct mover *m, const struct group_migration *outgoing,
@@ -103,6 +105,10 @@ static void on_full(struct mover *m)
 static void on_piece_stored(struct mover *m)
 {
     m->migration.piece++;
+    /* A new master of the source allows a large directory its whole pause again. */
+    if (m->migration.large && m->now_ms - m->migration.frozen_ms >= m->goal.freeze_ms) {
+        m->report.verdict = GROUP_OUTDATED;
+    }
     (m->report.verdict == GROUP_DONE ? read_next : thaw)(m);
 }
 
@@ -116,6 +122,7 @@ static void on_piece_read(struct mover *m)
      * answered. */
     const struct group_order piece = {.step = GROUP_PIECE,
                                       .ticket = m->migration.ticket,
+                                      .large = m->migration.large,
                                       .piece.index = m->migration.piece,
                                       .piece.data = m->report.piece};
     mover_send(m, m->migration.to, piece, on_piece_stored);
@@ -124,7 +131,8 @@ static void on_piece_read(struct mover *m)
 static void read_next(struct mover *m)
 {
     if (m->migration.piece == m->migration.pieces) {
-        const struct group_order full = {.step = GROUP_FULL, .ticket = m->migration.ticket};
+        const struct group_order full = {
+            .step = GROUP_FULL, .ticket = m->migration.ticket, .large = m->migration.large};
         mover_send(m, m->migration.to, full, on_full);
     } else {
         const struct group_order read = {
@@ -166,17 +174,21 @@ static void on_frozen(struct mover *m)
     mover_send(m, m->migration.to, expect, on_expected);
 }
 
-void mover_migrate(struct mover *m, const struct copy *copy, mover_step *then)
+void mover_migrate(struct mover *m, const struct copy *copy, bool large, mover_step *then)
 {
     memset(&m->migration, 0, sizeof m->migration);
     m->migration.from = copy->at;
     m->migration.to = copy->to;
     m->migration.name = copy->name;
     m->migration.frozen_ms = m->now_ms;
+    m->migration.large = large;
     m->migration.then = then;
+    const uint64_t pause_ms =
+        large ? m->goal.freeze_ms : min_of(m->goal.freeze_ms, GROUP_FREEZE_MS_MAX);
     const struct group_order freeze = {.step = GROUP_FREEZE,
                                        .name = copy->name,
                                        .peer = copy->to->cell.id,
-                                       .freeze.duration_ms = m->goal.freeze_ms};
+                                       .large = large,
+                                       .freeze.duration_ms = pause_ms};
     mover_send(m, copy->at, freeze, on_frozen);
 }

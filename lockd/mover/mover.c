@@ -136,7 +136,9 @@ void mover_send(struct mover *m, struct peer *to, struct group_order order, move
 static void handle_no_answer(struct mover *m)
 {
     const struct mover_cell *cell = &m->asked->cell;
-    if (m->now_ms - m->sent_ms < m->goal.timeout_ms) {
+    /* A large directory may stall its cells for a good part of the pause that is allowed. */
+    const uint64_t stall_ms = m->migration.large ? m->goal.freeze_ms : 0;
+    if (m->now_ms - m->sent_ms < m->goal.timeout_ms + stall_ms) {
         const unsigned doublings =
             m->repeats < REPEAT_DOUBLINGS_MAX ? m->repeats : REPEAT_DOUBLINGS_MAX;
         if (m->repeats++ == 0) {

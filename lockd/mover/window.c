@@ -10,11 +10,13 @@
  * directory that must wait keeps its slot in the window without delaying the others.
  *
  * A client can't lock anything in an announced directory until it has a session at the destination.
- * So the announcements must not outlast that cell.  While the mover waits for holders, it checks the
- * destination, and withdraws them if it is silent.  While the mover waits for the destination
+ * So the announcements must not outlast that cell.  While the mover waits for holders, it checks
+ * the destination, and withdraws them if it is silent.  While the mover waits for the destination
  * itself, it sends nothing to the source, whose master then withdraws them.
  */
 #include "lockd/mover/internal.h"
+
+#include "paxos/base/min_max.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -36,6 +38,16 @@ enum {
     CHECK_MS = 500, /* How often the mover checks the destination while it waits for holders. */
     PROGRESS_NOTE_MS = 2000,
     HOLDER_NOTE_MS = 5000,
+    /* The pause that the operator must accept for a large directory: LARGE_PAUSE_MS, which includes
+     * the wait for clients' caches, plus the time for its nodes and bytes at these low rates. */
+    LARGE_PAUSE_MS = 4000,
+    LARGE_NODES_PER_MS = 50,
+    LARGE_BYTES_PER_MS = 8 * 1024,
+    /* While a large directory moves, a replica needs this many times its serialised size in memory
+     * and on disk, plus ROOM_PER_NODE bytes for each node. */
+    SOURCE_COPIES = 3,
+    DESTINATION_COPIES = 4,
+    ROOM_PER_NODE = 200,
 };
 
 static void begin_turn(struct mover *m);
@@ -162,7 +174,7 @@ static void on_attempt_ended(struct mover *m);
 
 static void migrate_again(struct mover *m)
 {
-    mover_migrate(m, current(m)->copy, on_attempt_ended);
+    mover_migrate(m, current(m)->copy, current(m)->large, on_attempt_ended);
 }
 
 static void on_refusal(struct mover *m, enum group_verdict verdict, struct bytes label)
@@ -175,10 +187,7 @@ static void on_refusal(struct mover *m, enum group_verdict verdict, struct bytes
         mover_progress(m);
         withdraw(m);
     } else if (verdict == GROUP_TOO_LARGE) {
-        skip(m,
-             "it has more than %d nodes or %d MiB, which is too large to move; split it, or pin "
-             "it to its cell",
-             GROUP_MIGRATION_NODES_MAX, GROUP_MIGRATION_BYTES_MAX >> 20);
+        next_slot(m); /* It has grown since GROUP_PROBE, which the next pass repeats. */
     } else if (verdict == GROUP_MALFORMED) {
         skip(m, "%.*s can't read it, probably because it runs an older release; upgrade that cell",
              SHOWN(m->window.to->cell.name));
@@ -200,6 +209,12 @@ static void on_refusal(struct mover *m, enum group_verdict verdict, struct bytes
     }
 }
 
+/* Returns the value for --max-pause that comes closest to allowing this pause. */
+static uint64_t pause_option_s(uint64_t pause_ms)
+{
+    return (min_of(pause_ms, GROUP_LARGE_FREEZE_MS_MAX) + 999) / 1000;
+}
+
 static void on_attempt_ended(struct mover *m)
 {
     if (m->migration.result == MIGRATION_DONE) {
@@ -210,12 +225,82 @@ static void on_attempt_ended(struct mover *m)
         next_slot(m);
     } else if (m->migration.result == MIGRATION_REFUSED) {
         on_refusal(m, m->migration.verdict, /* label= */ bytes_of(NULL, 0));
+    } else if (current(m)->large && m->migration.took_ms >= m->goal.freeze_ms) {
+        skip(m, "its move takes too long; repeat the command with --max-pause %" PRIu64 "s",
+             pause_option_s(3 * (uint64_t)m->goal.freeze_ms));
     } else if (++current(m)->thaws < THAWS_MAX) {
         next_slot(m);
     } else if (m->migration.took_ms >= m->goal.freeze_ms) {
         skip(m, "its move takes longer than the %" PRIu32 " ms of --max-pause", m->goal.freeze_ms);
     } else {
-        skip(m, "it changed during each of %d attempts to move it", THAWS_MAX);
+        skip(m, "it changed during each of %d attempts to move it%s", THAWS_MAX,
+             m->goal.freeze_ms > GROUP_FREEZE_MS_DEFAULT
+                 ? ""
+                 : "; with a longer --max-pause, its expiries wait for the move");
+    }
+}
+
+/* ------------------------------------------------------------ large directories */
+
+static uint64_t mib(uint64_t bytes)
+{
+    return (bytes >> 20) + 1;
+}
+
+/* Checks the answer of `cell` to GROUP_PROBE.  If the cell can't take part in the migration of the
+ * current, large directory, skips the directory and returns true. */
+static bool skip_unless_capable(struct mover *m, const struct peer *cell, uint64_t copies)
+{
+    const uint64_t needed = copies * m->window.size.bytes + ROOM_PER_NODE * m->window.size.nodes;
+    struct group_size has;
+    if (m->report.verdict == GROUP_UNBOUND || !group_size_decode(m->report.size, &has)) {
+        skip(m,
+             "it has more than %d nodes or %d MiB, which is too large to move while %.*s has "
+             "replicas of an older release; upgrade them, or pin it to its cell",
+             GROUP_MIGRATION_NODES_MAX, GROUP_MIGRATION_BYTES_MAX >> 20, SHOWN(cell->cell.name));
+        return true;
+    }
+    const uint64_t free_bytes = min_of(has.free_memory, has.free_disk);
+    if (free_bytes < needed) {
+        skip(m,
+             "its move needs %" PRIu64 " MiB of %s in each replica of %.*s, whose master has less "
+             "than %" PRIu64 " MiB free; add some, or delete files",
+             mib(needed), free_bytes == has.free_memory ? "memory" : "disk space",
+             SHOWN(cell->cell.name), mib(free_bytes));
+        return true;
+    }
+    return false;
+}
+
+static void on_destination_probed(struct mover *m)
+{
+    if (skip_unless_capable(m, m->window.to, DESTINATION_COPIES)) {
+        return;
+    }
+    const struct group_size *size = &m->window.size;
+    const uint64_t needed_s = pause_option_s(LARGE_PAUSE_MS + size->nodes / LARGE_NODES_PER_MS +
+                                             size->bytes / LARGE_BYTES_PER_MS);
+    if (m->goal.freeze_ms < needed_s * 1000) {
+        skip(m,
+             "with %" PRIu64 " nodes and %" PRIu64 " MiB, it is too large to move within "
+             "--max-pause; if its writes may pause for that long, repeat the command with "
+             "--max-pause %" PRIu64 "s",
+             size->nodes, mib(size->bytes), needed_s);
+        return;
+    }
+    mover_note(m, "%.*s has %" PRIu64 " nodes and %" PRIu64 " MiB; its writes pause while it moves",
+               SHOWN(current(m)->copy->name), size->nodes, mib(size->bytes));
+    current(m)->large = true;
+    probe_next(m);
+}
+
+/* A large directory migrates only if both cells can do that, and the operator accepts the pause. */
+static void on_large(struct mover *m)
+{
+    (void)group_size_decode(m->report.size, &m->window.size);
+    if (!skip_unless_capable(m, m->window.from, SOURCE_COPIES)) {
+        const struct group_order probe = {.step = GROUP_PROBE, .name = current(m)->copy->name};
+        mover_send(m, m->window.to, probe, on_destination_probed);
     }
 }
 
@@ -260,7 +345,9 @@ static void on_probed(struct mover *m)
     if (m->report.epoch != m->in_force.map.epoch) {
         mover_retry(m, "the map keeps changing");
     } else if (m->report.verdict == GROUP_DONE) {
-        mover_migrate(m, current(m)->copy, on_attempt_ended);
+        mover_migrate(m, current(m)->copy, current(m)->large, on_attempt_ended);
+    } else if (m->report.verdict == GROUP_TOO_LARGE) {
+        on_large(m);
     } else {
         on_refusal(m, m->report.verdict, m->report.unbound_label);
     }
@@ -275,8 +362,10 @@ static void probe_next(struct mover *m)
         end_turn(m);
         return;
     }
-    const struct group_order probe = {
-        .step = GROUP_PROBE, .name = current(m)->copy->name, .peer = m->window.to->cell.id};
+    const struct group_order probe = {.step = GROUP_PROBE,
+                                      .name = current(m)->copy->name,
+                                      .peer = m->window.to->cell.id,
+                                      .large = current(m)->large};
     mover_send(m, m->window.from, probe, on_probed);
 }
 

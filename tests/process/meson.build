@@ -45,6 +45,7 @@ slow_process_tests = [
   'read_replicas', 'publish', 'mixed_group', 'forward', 'forward_identity', 'forward_random',
   'forwarded_clients', 'steward',
   'group_health',
+  'group_moves',
 ]
 process_tests = slow_process_tests + [
   'acl_copies', 'simple_client',

@@ -2,6 +2,7 @@
  *
  * A directory moves from one cell to another: what arrives, and orders that come late or twice.
  */
+#include "lease/keeper.h"
 #include "paxos/base/rng.h"
 #include "tests/unit/lease/group_fixture.h"
 #include "tests/unit/lease/simple_txn.h"
@@ -301,6 +302,115 @@ static void test_size_limit(void **state)
     assert_int_equal(stat_of(&c->new, path).checksum, checksum);
 }
 
+/* Puts `count` files of `size` bytes into web/. */
+static void put_many(struct cell *cell, int count, size_t size, uint64_t ttl_ms)
+{
+    static uint8_t content[LEASE_CONTENT_MAX];
+    for (int i = 0; i < count; i++) {
+        char path[16];
+        snprintf(path, sizeof path, "web/%d", i);
+        struct lease_command file = put(path, "");
+        file.content = bytes_of(content, size);
+        file.ttl_ms = ttl_ms;
+        must(cell->l, file);
+    }
+}
+
+/* Without the flag, each order must have the verdict of older builds. */
+static void move_large(struct cells *c, int files, size_t size)
+{
+    c->old.reloads = c->new.reloads = false;
+    put_many(&c->old, files, size, /* ttl_ms= */ 0);
+    must(c->old.l, open_session(A));
+    must(c->old.l, open_ephemeral(A, 1, "web/alive", LEASE_FILE));
+    must(c->old.l, open_session(B));
+    must(c->old.l, acquire(B, 1, "web/lock", LEASE_EXCLUSIVE));
+    must(c->old.l, put("elsewhere", ""));
+    must(c->old.l, open_session(B + 1));
+    must(c->old.l, acquire(B + 1, 1, "elsewhere", LEASE_EXCLUSIVE));
+    assert_done(&c->old, .step = GROUP_ANNOUNCE, .name = text("web"), .peer = NEW);
+    assert_verdict(GROUP_TOO_LARGE, &c->old, .step = GROUP_FREEZE, .name = text("web"));
+    const struct group_order pause = {.step = GROUP_FREEZE,
+                                      .name = text("web"),
+                                      .large = true,
+                                      .freeze.duration_ms = GROUP_LARGE_FREEZE_MS_MAX};
+    for (uint64_t session = B; session >= A; session--) {
+        assert_int_equal(tell(&c->old, pause), GROUP_UNBOUND);
+        must(c->new.l, open_session(session + PARTNER_A - A));
+        must(c->old.l, bind_to(session, 2, NEW, session + PARTNER_A - A));
+    }
+    assert_int_equal(tell(&c->old, pause), GROUP_DONE);
+    const struct group_migration move = c->old.report.outgoing;
+    assert_done(&c->new, .step = GROUP_EXPECT, .name = text("web"), .peer = OLD,
+                .migration = move.number, .expect.epoch = c->epoch);
+    const struct group_ticket ticket = c->new.report.incoming.ticket;
+    for (uint32_t i = 0; i < move.pieces; i++) {
+        assert_done(&c->old, .step = GROUP_READ, .migration = move.number, .read.index = i);
+        struct group_order piece = {.step = GROUP_PIECE,
+                                    .ticket = ticket,
+                                    .piece.index = i,
+                                    .piece.data = c->old.report.piece};
+        if (i >= GROUP_MIGRATION_BYTES_MAX / GROUP_PIECE_MAX) {
+            assert_int_equal(tell(&c->new, piece), GROUP_MALFORMED);
+        }
+        piece.large = true;
+        assert_int_equal(tell(&c->new, piece), GROUP_DONE);
+    }
+    if (files >= GROUP_MIGRATION_NODES_MAX) {
+        assert_verdict(GROUP_MALFORMED, &c->new, .step = GROUP_FULL, .ticket = ticket);
+    }
+    c->old.reloads = c->new.reloads = true;
+    assert_done(&c->new, .step = GROUP_FULL, .ticket = ticket, .large = true);
+    assert_done(&c->old, .step = GROUP_GIVE, .migration = move.number, .peer = NEW,
+                .ticket = ticket);
+    assert_done(&c->new, .step = GROUP_TAKE, .ticket = ticket);
+    assert_int_equal(stat_of(&c->new, "web").children, files + 2);
+    assert_int_equal(lease_counts(c->new.l).held, 1);
+    assert_true(lease_position(c->new.l).revision > lease_position(c->old.l).revision + (1 << 27));
+}
+
+static void test_many_nodes(void **state)
+{
+    move_large(*state, GROUP_MIGRATION_NODES_MAX, /* size= */ 0);
+}
+
+static void test_many_bytes(void **state)
+{
+    move_large(*state, GROUP_MIGRATION_BYTES_MAX / LEASE_CONTENT_MAX + 1, LEASE_CONTENT_MAX);
+}
+
+/* The end of the first piece passes over the field for a file's age. */
+static void test_no_piece_splits_a_time(void **state)
+{
+    struct cells *c = *state;
+    enum { TTL_MS = 100000, PASSED_MS = 0x12345 };
+    const struct lease_allocator allocator = heap_allocator(&c->old.heap);
+    c->old.reloads = false;
+    unsigned shortened = 0;
+    for (size_t size = GROUP_PIECE_MAX - 320; size < GROUP_PIECE_MAX - 160; size++) {
+        put_many(&c->old, 1, size, TTL_MS);
+        struct keeper *k = keeper_new(&allocator, /* drift_ppm= */ 0);
+        keeper_begin(k, c->old.l, /* now_ms= */ 0);
+        assert_done(&c->old, .step = GROUP_ANNOUNCE, .name = text("web"), .peer = NEW);
+        assert_done(&c->old, .step = GROUP_FREEZE, .name = text("web"), .exact_times = true);
+        const struct group_migration move = c->old.report.outgoing;
+        unsigned changed = 0;
+        for (uint32_t i = 0; i < move.pieces; i++) {
+            static uint8_t updated[GROUP_PIECE_MAX];
+            assert_done(&c->old, .step = GROUP_READ, .migration = move.number, .read.index = i);
+            const struct bytes piece = c->old.report.piece;
+            memcpy(updated, piece.data, piece.size);
+            lease_group_update_piece(c->old.l, k, PASSED_MS, i, updated);
+            changed += memcmp(updated, piece.data, piece.size) != 0;
+            shortened += i + 1 < move.pieces && piece.size < GROUP_PIECE_MAX;
+        }
+        assert_int_equal(changed, 1);
+        assert_done(&c->old, .step = GROUP_WITHDRAW);
+        keeper_free(k);
+    }
+    assert_int_equal(shortened, sizeof(uint64_t) - 1);
+}
+
 static void test_one_directory_a_request(void **state)
 {
     struct cells *c = *state;
@@ -370,6 +480,9 @@ int main(void)
         group_test(test_deleted_against_the_map),
         group_test(test_refused_before_give),
         group_test(test_size_limit),
+        group_test(test_many_nodes),
+        group_test(test_many_bytes),
+        group_test(test_no_piece_splits_a_time),
         group_test(test_one_directory_a_request),
         group_test(test_damaged_payloads),
     };

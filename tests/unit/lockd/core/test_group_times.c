@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Times to live and lock-delays of a directory that moves.
+ * Times to live, lock-delays and the master's timeouts while a directory moves.
  */
 #include "tests/unit/lockd/core/grouping.h"
 
@@ -84,12 +84,73 @@ static void a_failover_keeps_the_time_of_the_old_cell(void **state)
     pair_free(&p);
 }
 
+static void expiries_wait_for_a_long_move(void **state)
+{
+    (void)state;
+    struct pair p = group_start(1);
+    put_timed(p.east, "/ls/g/d/timed", 1000);
+    put_timed(p.east, "/ls/g/elsewhere", 1000);
+    open_session(p.east, 0, 1, 11);
+    acquire(p.east, 0, 2, 11, "/ls/g/d/f");
+    bind_session(p.east, 3, 11, p.west, 22);
+    open_session(p.east, 0, 4, 12);
+    freeze(p.east, p.west, GROUP_FREEZE_MS_MAX);
+    for (unsigned ms = 0; ms <= LEASE + 1000; ms += 1000) {
+        pass(p.east, 1000);
+        order(p.east, (struct group_order){.step = GROUP_PROBE, .name = word("d")});
+    }
+    assert_false(exists(p.east, "/ls/g/elsewhere"));
+    assert_int_equal(status_of(p.east, 0).counts.sessions, 1);
+
+    const struct group_order give = copy_payload(p.east, p.west);
+    order(p.east, give);
+    order(p.west, (struct group_order){.step = GROUP_TAKE, .ticket = give.ticket});
+    pass(p.west, 10);
+    assert_false(exists(p.west, "/ls/g/d/timed"));
+    pass(p.east, 1000);
+    assert_int_equal(status_of(p.east, 0).counts.sessions, 0);
+    pair_free(&p);
+}
+
+static void a_new_master_continues_a_large_move(void **state)
+{
+    (void)state;
+    static const uint8_t content[LEASE_CONTENT_MAX];
+    struct pair p = pair_start(1);
+    cell_free(p.east);
+    p.east = cell_new(3);
+    p.east->bytes_max = p.east->value_max = 4 * LEASE_CONTENT_MAX;
+    for (uint32_t i = 0; i < 3; i++) {
+        replica_start(p.east, i);
+    }
+    p = group_of(p);
+    for (int i = 0; i <= GROUP_MIGRATION_BYTES_MAX / LEASE_CONTENT_MAX; i++) {
+        char name[32];
+        snprintf(name, sizeof name, "/ls/g/d/%d", i);
+        struct service_request file = about(OP_NODE_PUT, name);
+        file.content = bytes_of(content, sizeof content);
+        assert_int_equal(execute(p.east, &file)->reply.outcome, SERVICE_DONE);
+    }
+    announce(p.east, p.west);
+    struct group_order pause = freeze_of(p.west, GROUP_LARGE_FREEZE_MS_MAX);
+    pause.large = true;
+    order(p.east, pause);
+    fail_over(p.east);
+    pass(p.east, GROUP_ANNOUNCE_MS - 500);
+    assert_int_equal(look(p.east).outgoing.phase, GROUP_PENDING);
+    pass(p.east, 1000);
+    assert_int_equal(look(p.east).outgoing.phase, GROUP_IDLE);
+    pair_free(&p);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_file_expires_on_time),
         cmocka_unit_test(a_lock_delay_ends_on_time),
         cmocka_unit_test(a_failover_keeps_the_time_of_the_old_cell),
+        cmocka_unit_test(expiries_wait_for_a_long_move),
+        cmocka_unit_test(a_new_master_continues_a_large_move),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -58,9 +58,10 @@ static const struct option_row group_options[] = {
     {"remove", SETS_FLAG(struct group_command, removes_pin), .verbs = {"pin"},
      .help = "remove the pin, and move NAME to its default cell"},
     {"max-pause", .argument = "D", SETS_DURATION(struct group_command, goal.freeze_ms), .min = 1,
-     .max = GROUP_FREEZE_MS_MAX, .expects = "a duration of at least 1ms and at most 60s",
+     .max = GROUP_LARGE_FREEZE_MS_MAX, .expects = "a duration of at least 1ms and at most 1h",
      .verbs = {"add", "remove", "move", "pin"},
-     .help = "how long a move may pause the writes to its directory, up to 60s; default 800ms"},
+     .help = "how long a move may pause the writes to its directory, up to 1h; default 800ms. A "
+             "directory above 20,000 nodes or 8 MiB needs several seconds or more"},
     {"max-wait", .argument = "D", SETS_DURATION(struct group_command, goal.bind_ms), .min = 1,
      .verbs = {"add", "remove", "move", "pin"},
      .help = "how long the holders of a directory's locks and ephemeral nodes may take to open "

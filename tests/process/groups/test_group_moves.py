@@ -1,0 +1,153 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Moves that are hard: of large directories, of files that expire, and to a cell that dies."""
+
+from __future__ import annotations
+
+import base64
+import re
+import struct
+import time
+
+from harness.cell import PREVIOUS, Cell
+from harness.group import IDLE, Group, administrator, look, wait_for_level
+from harness.holding import ended, lockctl, wait_claims
+from harness.phases import stop_at
+from harness.protection import ADMIN
+from harness.rpc import RpcError
+from harness.sessions import Session
+from harness.tap import case, main, wait_for
+
+TRY_AGAIN = 75
+LEVEL_LARGE = 12
+FILES, BATCH = 20100, 100  # Just above GROUP_MIGRATION_NODES_MAX,
+CONTENT = "x" * 330        # and above GROUP_MIGRATION_BYTES_MAX.
+
+
+def directory_in(group: Group, cell: Cell, files: int = 0) -> str:
+    """Makes a top-level directory in this cell, and returns its name."""
+    top = group.free_name(cell, "top")
+    group.ctl("mkdir", top)
+    with cell.client() as client:
+        for first in range(0, files, BATCH):
+            client.call("node.txn", then=[
+                {"op": "put", "name": f"/ls/local/{top}/{number}", "content": CONTENT}
+                for number in range(first, first + BATCH)])
+    return top
+
+
+def form(group: Group) -> None:
+    group.form()
+    for cell in group.cells.values():
+        wait_for(f"level {LEVEL_LARGE}",
+                 lambda cell=cell: cell.master().status()["level"] >= LEVEL_LARGE, 20)
+
+
+def refusal(group: Group, *arguments: str) -> str:
+    done = group.lockctl("group", *arguments)
+    assert done.returncode == TRY_AGAIN, done
+    return done.stderr.decode()
+
+
+@case("a large directory moves with the pause that the refusal names, and keeps its locks",
+      seconds=120)
+def _() -> None:
+    with Group("east", "west") as group:
+        form(group)
+        top = directory_in(group, group["west"], FILES)
+        with lockctl(group.root, "lock", "--lease", "6s", f"{top}/0") as holder:
+            holder.stdout.readline()
+            text = refusal(group, "remove", "west")
+            assert f"with {FILES + 1} nodes and 9 MiB" in text, text
+            assert re.search(r"repeat the command with --max-pause \d+s", text), text
+            group.ctl("group", "remove", "west", "--max-pause", "5m", timeout=90)
+            wait_claims(group["east"], f"{top}/0", held=1, waiting=0)
+        group.kill()
+        group.restart_killed()
+        assert group.owner(top) is group["east"]
+        assert group.ctl("get", f"{top}/{FILES - 1}") == CONTENT
+
+
+@case("a large directory moves neither from nor to a cell of an older level", seconds=120)
+def _() -> None:
+    with Group("east", "west") as group:
+        group["west"].start(binary=PREVIOUS)
+        wait_for_level(group["west"])
+        group.form()
+        for source, target in (("east", "west"), ("west", "east")):
+            top = directory_in(group, group[source], FILES)
+            assert "while west has replicas of an older release" in refusal(
+                group, "move", top, target, "--max-pause", "5m")
+        large_freeze = struct.pack(">BB48xBI", 1, 11, 1, len(top)) + top.encode() + bytes(4)
+        with administrator(group["west"]) as client:
+            try:
+                client.call("group.order", content_base64=base64.b64encode(large_freeze).decode())
+                raise AssertionError("the master has proposed the order")
+            except RpcError as error:
+                assert error.name == "not_possible", error
+
+
+@case("a file expires although its directory keeps moving")
+def _() -> None:
+    with Group("east", "west") as group:
+        form(group)
+        top = directory_in(group, group["east"])
+        begin = time.monotonic()
+        group.ctl("put", "--ttl", "2s", f"{top}/timed", "x")
+
+        def is_gone() -> bool:
+            group.ctl("group", "move", top, group.other(top).name)
+            return group.answer(group.owner(top), f"{top}/timed") == "no_node"
+
+        wait_for("the file to expire", is_gone, 15, every=0.3)
+        assert time.monotonic() - begin >= 2
+
+
+@case("free locks can be taken while lockctl waits for a destination that has died", seconds=90)
+def _() -> None:
+    with Group("east", "west") as group:
+        form(group)
+        east = group["east"]
+        top = directory_in(group, east)
+        holder = Session(east.addresses, lease_ms=60000)  # It never binds.
+        token = holder.acquire(f"/ls/local/{top}/held")
+        with administrator(east) as client, lockctl(
+                east, "--timeout", "60s", "group", "move", top, "west", principal=ADMIN) as mover:
+            wait_for("the announcement", lambda: look(client).announced_to != 0, 20)
+            group.kill("west")
+            group.ctl("lock", f"{top}/free", "--", "true", timeout=20)
+            assert mover.poll() is None
+            holder.release(f"/ls/local/{top}/held", token)
+            group.restart_killed()
+            assert "west doesn't answer" in ended(mover, 0)[1]
+        assert group.owner(top) is group["west"]
+        holder.close_connection()
+
+
+@case("writes resume when lockctl dies during a long pause", seconds=90)
+def _() -> None:
+    with Group("east", "west") as group:
+        form(group)
+        top = directory_in(group, group["east"], FILES)
+        with lockctl(group.root, "group", "move", top, "west", "--max-pause", "1h",
+                     principal=ADMIN) as mover:
+            assert stop_at(group, mover, "frozen").phase == "frozen"
+        group.ctl("--timeout", "20s", "put", f"{top}/0", "resumed")
+        with administrator(group["east"]) as client:
+            assert look(client).outgoing == IDLE
+
+
+@case("a large directory stays if the destination lacks the memory for it", seconds=90)
+def _() -> None:
+    with Group("east", "west") as group:
+        group["west"].settings["memory_limit_mib"] = 256
+        group["west"].replicas[0].write_config()
+        form(group)
+        top = directory_in(group, group["east"])
+        with group["east"].client() as client:
+            for number in range(256):
+                client.call("node.put", name=f"/ls/local/{top}/{number}", content="x" * 262144)
+        text = refusal(group, "move", top, "west", "--max-pause", "5m")
+        assert "MiB of memory in each replica of west" in text, text
+
+
+main()
