@@ -28,17 +28,22 @@ static void end_attempt(struct mover *m)
 
 /* -------------------------------------------- after the commit point (GIVE) */
 
+static void count_done(struct mover *m)
+{
+    const uint64_t pause_ms = m->now_ms - m->migration.frozen_ms;
+    if (pause_ms > m->totals.longest_pause_ms) {
+        m->totals.longest_pause_ms = pause_ms;
+    }
+    m->migration.result = MIGRATION_DONE;
+}
+
 static void on_taken(struct mover *m)
 {
     if (m->report.verdict != GROUP_DONE) {
         mover_retry_refused(m);
         return;
     }
-    const uint64_t pause_ms = m->now_ms - m->migration.frozen_ms;
-    if (pause_ms > m->totals.longest_pause_ms) {
-        m->totals.longest_pause_ms = pause_ms;
-    }
-    m->migration.result = MIGRATION_DONE;
+    count_done(m);
     mover_send(m, m->migration.from,
                (struct group_order){.step = GROUP_ACK, .migration = m->migration.number},
                end_attempt);
@@ -84,9 +89,28 @@ static void thaw(struct mover *m)
     }
 }
 
+static void on_source_probed(struct mover *m)
+{
+    if (m->report.verdict == GROUP_MISSING) {
+        count_done(m);
+        take_or_drop(m);
+    } else {
+        thaw(m);
+    }
+}
+
 static void on_handed_over(struct mover *m)
 {
-    (is_our_migration(m, &m->report.outgoing, GROUP_COMMITTED) ? take_or_drop : thaw)(m);
+    if (is_our_migration(m, &m->report.outgoing, GROUP_COMMITTED)) {
+        take_or_drop(m);
+    } else if (is_our_migration(m, &m->report.outgoing, GROUP_PENDING)) {
+        thaw(m);
+    } else {
+        /* The migration was cancelled, or a master has completed it while the answer was late. */
+        const struct group_order probe = {
+            .step = GROUP_PROBE, .name = m->migration.name, .large = m->migration.large};
+        mover_send(m, m->migration.from, probe, on_source_probed);
+    }
 }
 
 static void on_full(struct mover *m)

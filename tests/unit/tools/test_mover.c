@@ -295,6 +295,31 @@ static void be_slow(struct world *w, struct cell *to, const struct group_order *
     }
 }
 
+/* An earlier copy of GROUP_GIVE has arrived, and the masters have done the rest. */
+static void finish_first(struct world *w, struct cell *to, const struct group_order *order)
+{
+    if (order->step == GROUP_GIVE) {
+        struct cell *other = &w->cells[to == &w->cells[A] ? B : A];
+        tell(to, order);
+        tell(other,
+             &(struct group_order){.step = GROUP_TAKE, .cell = other->id, .ticket = order->ticket});
+        tell(to, &(struct group_order){
+                     .step = GROUP_ACK, .cell = to->id, .migration = order->migration});
+    }
+}
+
+static void test_move_that_others_finish_counts(void **state)
+{
+    (void)state;
+    struct world w;
+    prepare_to_empty_a(&w, 1);
+    w.before = finish_first;
+    succeed(&w, goal_of(&w, MOVER_MOVE, "n0", B));
+    assert_int_equal(w.totals.moved, 1);
+    assert_quiet(&w, A, 2);
+    world_end(&w);
+}
+
 static void change_acls(struct world *w, struct cell *to, const struct group_order *order)
 {
     (void)to;
@@ -355,6 +380,7 @@ int main(void)
         cmocka_unit_test(test_holders_share_one_wait),
         cmocka_unit_test(test_names_that_cannot_move_hold_up_no_others),
         cmocka_unit_test(test_thawed_and_refused_moves),
+        cmocka_unit_test(test_move_that_others_finish_counts),
         cmocka_unit_test(test_orders_are_linear_in_the_names),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
