@@ -35,7 +35,7 @@ static const struct {
     {{.op = OP_NODE_GET, REFUSED(LEASE_MOVED), .directions = &moved}, "the cell west of"},
     {{.op = OP_LOCK_ACQUIRE, REFUSED(LEASE_PAUSED), .directions = &unbound, .retry_ms = 10},
      "\"retry_ms\":10,\"bind\":\"00000000000000ab\",\"group_epoch\":7}"},
-    {{.op = OP_NODE_PUT, REFUSED(LEASE_PAUSED), .directions = &sealed}, "`lockctl group move`"},
+    {{.op = OP_NODE_PUT, REFUSED(LEASE_PAUSED), .directions = &sealed}, "`lockctl health --group`"},
     {{.op = OP_NODE_PUT, REFUSED(LEASE_PAUSED), .directions = &restored}, "`lockctl group add`"},
     {{.op = OP_NODE_TXN, REFUSED(LEASE_SEVERAL_TOP_NAMES)},
      "a request of their own\",\"data\":{\"code\":\"bad_name\""},
