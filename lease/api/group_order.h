@@ -106,7 +106,7 @@ enum group_step {
     GROUP_READ_ACLS,
     /* Changes the cell's ACLs to match the root cell's; see lease/group/acl_copy.h. */
     GROUP_COPY_ACLS,
-    /* A query after which the master starts no cross-cell transaction, migration or map change for
+    /* A query after which the master starts no cross-cell transaction and no migration for
      * a while, so that a backup can cut all cells between them. */
     GROUP_HOLD,
     GROUP_STEP_LAST = GROUP_HOLD,
@@ -216,6 +216,7 @@ struct group_order {
         } acls;
         struct {
             uint64_t duration_ms; /* How long the hold lasts from now; 0 ends it. */
+            bool transactions;    /* Hold transactions too, not only migrations. */
         } hold;
     };
 };
@@ -433,6 +434,7 @@ static inline struct group_raw_order group_order_to_raw(const struct group_order
         raw.data = o->acls.data;
     } else if (o->step == GROUP_HOLD) {
         raw.amount = o->hold.duration_ms;
+        raw.flags = o->hold.transactions;
     }
     raw.flags |= (o->exact_times ? GROUP_FLAG_EXACT_TIMES : 0) | (o->large ? GROUP_FLAG_LARGE : 0);
     return raw;
@@ -484,6 +486,7 @@ static inline struct group_order group_order_from_raw(const struct group_raw_ord
         o.acls.data = raw->data;
     } else if (o.step == GROUP_HOLD) {
         o.hold.duration_ms = raw->amount;
+        o.hold.transactions = raw->flags == 1;
     }
     o.exact_times = (o.step == GROUP_FREEZE || o.step == GROUP_TAKE) &&
                     (raw->flags & GROUP_FLAG_EXACT_TIMES) != 0;
