@@ -2,6 +2,7 @@
 lease_sources = files(
   'command.c', 'keeper.c',
   'group/acl_copy.c', 'group/acl_page.c',
+  'group/backup.c',
   'group/map_change.c', 'group/migration.c', 'group/order.c', 'group/pack.c', 'group/placement.c',
   'group/countdowns.c',
   'group/records.c', 'group/report.c', 'group/rows.c', 'group/unpack.c',

@@ -18,6 +18,7 @@
 #include "lockd/core/credentials.h"
 #include "lockd/core/operators.h"
 #include "lockd/core/reads.h"
+#include "lockd/core/twophase/hold.h"
 #include "lockd/core/txn.h"
 
 #include "paxos/base/pure.h"
@@ -84,14 +85,23 @@ static void request_order(struct service *s, const struct service_request *reque
         read_request(s, s->now_ms, request, encode_short(&order, room));
     } else if (order.step == GROUP_FREEZE || order.step == GROUP_TAKE) {
         orders_requested(s, order.step);
-        request_with_times(s, request, order);
-    } else {
+        if (!hold_pauses_order(s, request, order.step)) {
+            request_with_times(s, request, order);
+        }
+    } else if (!hold_pauses_order(s, request, order.step)) {
         commands_request(s, request, bytes_of(NULL, 0));
     }
 }
 
 void orders_request(struct service *s, const struct service_request *request)
 {
+    /* A hold is part of a backup, so it needs the same right. */
+    if (request->op == OP_GROUP_QUERY && order_step(request->order) == GROUP_HOLD) {
+        if (operators_admit_at_master(s, request)) {
+            request_order(s, request);
+        }
+        return;
+    }
     /* Any client may complete a migration (OP_GROUP_TAKE).  In a cell with ACLs, only root,
      * administrators and the group's replicas may send the other requests.  Root can connect only
      * on a replica's own machine, but a mover must reach all cells. */
@@ -190,8 +200,12 @@ void query_answer(struct service *s, struct bytes query, struct service_reply *r
     assert(decoded); /* request_order() has encoded the query, so it is well formed. */
     (void)decoded;
     struct writer w = writer_over(keep_bytes(s, GROUP_MESSAGE_MAX), GROUP_MESSAGE_MAX);
-    lease_group_query(s->state, s->cell_id, &order, &w);
-    complete_report(s, &order, &w);
+    if (order.step == GROUP_HOLD) {
+        hold_answer(s, &order, &w);
+    } else {
+        lease_group_query(s->state, s->cell_id, &order, &w);
+        complete_report(s, &order, &w);
+    }
     assert(!w.failed);
     reply->report = bytes_of(w.data, w.size);
 }

@@ -17,6 +17,7 @@
 #include "lockd/core/commands.h"
 #include "lockd/core/group.h"
 #include "lockd/core/reads.h"
+#include "lockd/core/twophase/hold.h"
 #include "lockd/core/txn.h"
 
 #include "paxos/base/pure.h"
@@ -176,8 +177,8 @@ static uint64_t find_silent(struct service *s, const struct coordinated_txn *coo
 
 /* Queues the command that starts two-phase commit by preparing the coordinator's own operations.
  * The transaction is refused if any cell's operations are too large, if a participant doesn't
- * answer, or if a conflicting request has priority.  In those cases the command just logs the
- * refusal. */
+ * answer, if a backup holds the cell, or if a conflicting request has priority.  In those cases the
+ * command just logs the refusal. */
 static void queue_start(struct service *s, const struct service_request *request,
                         const struct lease_command *txn, struct lease_command *command,
                         struct coordinated_txn *coordinated)
@@ -187,7 +188,7 @@ static void queue_start(struct service *s, const struct service_request *request
     if (command->txn_body.size > TWOPHASE_SHARE_MAX ||
         !encode_prepares(s, request, txn, coordinated)) {
         command->twophase.refusal = LEASE_TOO_LARGE;
-    } else if (command->twophase.silent_cell != 0 ||
+    } else if (command->twophase.silent_cell != 0 || hold_pauses_transactions(s) ||
                !precedence_admits_command(s, coordinated->rank, command)) {
         command->twophase.refusal = LEASE_PAUSED;
     }

@@ -10,6 +10,7 @@
  *     participant.c   participant: logs PREPARE, sends the vote, and asks for overdue decisions
  *     cells.c         which other cells answer and which names they serve; sends them messages
  *     precedence.c    prevents starvation: backoff, and priority for the oldest refused request
+ *     hold.c          pauses new transactions and migrations for a backup of the group
  *     parked.c        linearizable reads that wait for a transaction's decision
  */
 #ifndef LOCKD_CORE_TWOPHASE_INTERNAL_H
@@ -166,6 +167,9 @@ struct twophase {
      * needn't search them for a request's counter. */
     uint64_t refusal_counters_until_ms;
     struct priority_request priority;
+
+    /* Until when a backup keeps transactions and migrations from starting; see hold.h. */
+    uint64_t held_until_ms, migrations_held_until_ms;
 
     struct list parked;
     uint32_t parked_count;

@@ -354,7 +354,7 @@ void twophase_lost(struct service *s)
     coordinator_lost(s);
     parked_lost(s);
     owned_free(s, &all->priority.names);
-    all->priority.until_ms = 0;
+    all->priority.until_ms = all->held_until_ms = all->migrations_held_until_ms = 0;
     memset(all->cells, 0, sizeof all->cells);
 }
 
