@@ -13,6 +13,7 @@ service_sources = files(
   'core/cache/marks.c', 'core/cache/sweep.c',
   'core/twophase/cells.c', 'core/twophase/coordinator.c', 'core/twophase/decisions.c',
   'core/twophase/divide.c', 'core/twophase/parked.c', 'core/twophase/participant.c',
+  'core/twophase/hold.c',
   'core/twophase/precedence.c', 'core/twophase/twophase.c',
   'core/watch/cursor.c', 'core/watch/delayed.c', 'core/watch/index.c', 'core/watch/moved.c',
   'core/watch/notify.c', 'core/watch/queue.c', 'core/watch/walk.c', 'core/watch/watcher.c',
@@ -24,6 +25,7 @@ service_lib = static_library('service', service_sources,
 # The mover is pure, so lockctl, the simulator and unit tests link it too.
 mover_lib = static_library('mover',
   'mover/change.c', 'mover/decide.c', 'mover/goal.c', 'mover/migrate.c', 'mover/mover.c',
+  'mover/cut.c',
   'mover/names.c', 'mover/prepare.c', 'mover/settle.c', 'mover/survey.c', 'mover/target.c',
   'mover/finish.c', 'mover/window.c',
   include_directories: root)
