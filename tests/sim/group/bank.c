@@ -201,18 +201,24 @@ void bank_check_audit(const struct txn *t, const struct lockd_answer *answer)
     }
 }
 
+int64_t bank_sum(struct group *g, const struct lease_state *l)
+{
+    int64_t sum = 0;
+    for (uint32_t i = 0; i < ACCOUNTS; i++) {
+        struct lease_stat stat;
+        struct bytes content;
+        if (lease_get(l, bytes_of_string(account_at(g, i)->path), &stat, &content) == LEASE_OK) {
+            sum += balance_of(content);
+        }
+    }
+    return sum;
+}
+
 void bank_check_total(struct group *g)
 {
     int64_t sum = 0;
     for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
-        for (uint32_t i = 0; c->fate == CELL_ALIVE && i < ACCOUNTS; i++) {
-            struct lease_stat stat;
-            struct bytes content;
-            if (lease_get(c->state, bytes_of_string(account_at(g, i)->path), &stat, &content) ==
-                LEASE_OK) {
-                sum += balance_of(content);
-            }
-        }
+        sum += c->fate == CELL_ALIVE ? bank_sum(g, c->state) : 0;
     }
     if (sum != g->ledger->total) {
         world_fail(&g->world, "sum", "the accounts have %" PRId64 " instead of %" PRId64, sum,

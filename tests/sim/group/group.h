@@ -5,6 +5,7 @@
  *     run.c       the random plan of a seed, and the phases of a run
  *     cells.c     an inner world for each cell, and a copy of the cell's newest state
  *     restore.c   backups, and the loss and restore of cells
+ *     cuts.c      backups of the whole group
  *     given_up.c  masters read each other's maps; a cell that was given up comes back
  *     tcp.c       connections to the real gateways
  *     relays.c    the messages between the masters of different cells
@@ -125,6 +126,7 @@ struct group {
     struct movers *movers;
     struct stewards *stewards;
     struct users *users;
+    struct cuts *cuts;
     struct ledger *ledger;
     uint32_t losses;  /* How many cells have been lost so far. */
     uint32_t masters; /* How many masterships have begun, in all cells together. */
@@ -230,6 +232,14 @@ void restore_slot_done(struct cell *c);
 /* Destroys the cell's data, if the group can survive that now.  Most lost cells are restored
  * later. */
 void restore_lose(struct cell *c);
+
+/* ------------------------------------------------------------------ cuts.c */
+
+/* In some runs, takes one backup of the group after the other, and checks each. */
+void cuts_start(struct group *g);
+
+/* For group_run_until(): no backup has succeeded since the first call.  Afterwards none is made. */
+const char *cuts_missing(struct group *g);
 
 /* -------------------------------------------------------------- given_up.c */
 

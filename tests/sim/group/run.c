@@ -182,6 +182,7 @@ static void recover(struct group *g)
     }
     movers_run_goal(g, MOVER_REBALANCE, /* cell= */ NULL);
     group_run_for(g, calm ? 0 : RECONNECTED_S * WORLD_SECOND);
+    group_run_until(g, cuts_missing, WITHIN_S / 2);
     g->settled = g->repaired = true;
     given_up_return(g);
     group_run_for(g, SETTLED_S * WORLD_SECOND);
@@ -219,6 +220,7 @@ static void live(struct group *g, void *context)
     users_work(g);
     movers_operate(g);
     faults_start(g);
+    cuts_start(g);
     const uint64_t for_us = options->seconds * WORLD_SECOND * 2 / 3;
     for (uint32_t i = 0; i < g->plan.storms; i++) {
         group_after(g, draw_between(g, for_us / 4, for_us), (struct event){.run = on_storm});

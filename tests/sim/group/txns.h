@@ -123,6 +123,9 @@ void bank_restored(struct group *g, const struct node *n, struct bytes content);
 void bank_check_audit(const struct txn *t, const struct lockd_answer *answer);
 void bank_check_total(struct group *g);
 
+/* Returns the sum of the accounts that are stored in one state. */
+int64_t bank_sum(struct group *g, const struct lease_state *l);
+
 /* ----------------------------------------------------------- ledger_txns.c */
 
 /* The outcome of a transaction, as a cell has decided it. */

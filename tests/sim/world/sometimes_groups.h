@@ -48,6 +48,8 @@
     X(mover_resumes, "a mover continues after it was stopped for seconds")                         \
     X(cell_readmitted, "a restored cell is readmitted")                                            \
     X(root_restored, "the root cell is lost and restored")                                         \
+    X(group_backed_up, "a backup of several cells finds a cut")                                    \
+    X(cut_disturbed, "a backup's cut is void, because a hold was lost")                            \
     X(cell_given_up, "a lost cell is removed")                                                     \
     X(given_up_cell_returns, "a cell that was removed as lost comes back, and stops serving")      \
     X(restore_loses_writes, "a name comes back in an earlier state")                               \
