@@ -113,6 +113,13 @@ static void print_new_cell(const struct config *config, const char *file,
         "\n",
         (unsigned long long)new_cell->sessions, new_cell->closed_ms / 1000,
         (unsigned long long)new_cell->revision, (unsigned long long)new_cell->first_revision);
+    if (new_cell->group_backup != 0) {
+        printf("Group: this is one cell of the group backup %016llx.  Its map has no address of "
+               "the old group, and it serves no name yet.  Restore and start the other cells of "
+               "that backup, then: lockctl --endpoints THIS-CELL group add THIS-CELL "
+               "OTHER-CELL...\n\n",
+               (unsigned long long)new_cell->group_backup);
+    }
     printf("Next: stop what is left of the old cell; its members can't come back with their "
            "stores.\n"
            "      Start this replica's service, or: lockd --config %s\n"

@@ -17,8 +17,10 @@
  */
 #include "lockd/boot/internal.h"
 
+#include "lease/group/backup.h"
 #include "lockd/core/first_admin.h"
 #include "lockd/boot/owner.h"
+#include "lockd/store/backup.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -360,8 +362,13 @@ static bool load_backup(struct recovery *recovery, const char *file,
                         struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX])
 {
     struct store_backup backup;
-    const enum store_rc rc =
-        store_backup_read(file, &backup, load_row, recovery, ret_error, BOOT_ERROR_MAX);
+    struct backup_input input;
+    enum store_rc rc = backup_input_open(&input, file, ret_error, BOOT_ERROR_MAX);
+    if (rc == STORE_OK) {
+        rc = backup_input_read(&input, &backup, load_row, recovery, ret_error, BOOT_ERROR_MAX);
+        ret_cell->group_backup = backup_input_group_id(&input);
+    }
+    backup_input_close(&input);
     if (rc != STORE_OK) {
         return false;
     }
@@ -376,6 +383,9 @@ static bool load_backup(struct recovery *recovery, const char *file,
                  "%s: the backup is damaged: its rows and their digest contradict each other",
                  file);
         return false;
+    }
+    if (ret_cell->group_backup != 0 && lease_group_map(recovery->state) != NULL) {
+        lease_group_detach(recovery->state, ret_cell->group_backup, backup.made_ms);
     }
     recovery->wall_ms = backup.made_ms;
     ret_cell->slot_known = backup.slot;

@@ -11,8 +11,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { BACKUP_VERSION = 1 };
-
 struct backup {
     sqlite3 *db;
     const char *file;
@@ -90,9 +88,20 @@ static bool read_number(const struct backup *backup, const char *name, int base,
     return *end == '\0';
 }
 
+static uint64_t read_group_id(const struct backup *backup)
+{
+    uint64_t id = 0;
+    return read_number(backup, "group_backup", 16, &id) ? id : 0;
+}
+
+uint64_t backup_input_group_id(const struct backup_input *input)
+{
+    return read_group_id(&(struct backup){.db = input->db});
+}
+
 static enum store_rc read_head(const struct backup *backup, struct store_backup *ret_head)
 {
-    if (backup->version != BACKUP_VERSION) {
+    if (backup->version != BACKUP_VERSION && backup->version != BACKUP_VERSION_GROUP) {
         (void)refuse(backup, "this backup has a format that this build does not support");
         return STORE_FORMAT_UNKNOWN;
     }
@@ -102,7 +111,8 @@ static enum store_rc read_head(const struct backup *backup, struct store_backup 
     }
     struct store_backup head = {.slot = 0};
     uint64_t position = 0;
-    if (!read_text(backup, "cell", head.cell, sizeof(head.cell)) ||
+    if ((backup->version == BACKUP_VERSION_GROUP && read_group_id(backup) == 0) ||
+        !read_text(backup, "cell", head.cell, sizeof(head.cell)) ||
         !read_number(backup, "slot", 10, &head.slot) ||
         !read_number(backup, "position", 10, &position) ||
         !read_number(backup, "digest", 16, &head.digest) ||

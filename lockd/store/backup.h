@@ -14,6 +14,7 @@
  *     rows, total             the number of rows, and the sum of the pieces' checksums
  *     level, lockd            the cell's level if known, and the version of lockctl
  *     maybe_old               1: no master confirmed that the state has all earlier writes
+ *     group_backup            only in a backup of a whole group: the id that its files share
  *     checksum                XXH3 of the whole file in chunks of 64 KiB, each seeded with the
  *                             hash of the one before, with zeros in place of its own digits
  *
@@ -26,6 +27,10 @@
 #include <sqlite3.h>
 
 #include "lockd/store/store.h"
+
+/* The versions of the format.  The files of a group backup have their own, so that a build refuses
+ * them if it would restore them with the addresses of the live group. */
+enum { BACKUP_VERSION = 1, BACKUP_VERSION_GROUP = 2 };
 
 struct backup_input {
     const char *name; /* For messages. */
@@ -46,6 +51,9 @@ enum store_rc backup_input_read(const struct backup_input *input,
                                 struct store_backup *ret_backup,
                                 bool (*visit)(void *context, const struct lease_row *row),
                                 void *context, char *ret_detail, size_t detail_size);
+
+/* Returns the id of the group backup to which the file belongs; 0: it is a backup of one cell. */
+uint64_t backup_input_group_id(const struct backup_input *input);
 void backup_input_close(struct backup_input *input);
 
 /* sqlite3_open_v2(), but no name is a URI or stands for memory.  If it fails, `ret_db` is NULL.

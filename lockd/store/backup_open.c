@@ -190,7 +190,7 @@ static enum store_rc fail(const char *what, char *ret_detail, size_t detail_size
     snprintf(ret_detail, detail_size, "%s: %s", what,
              error == EISDIR
                  ? "this is a folder; name the file in it that `lockctl backup` has "
-                   "written"
+                   "written; lockctl checks a group's folder with --group --verify"
                  : strerror(error));
     errno = error;
     return STORE_IO;
