@@ -5,6 +5,8 @@
  */
 #include "lockd/mover/internal.h"
 
+#include "lease/api/group_backup.h"
+
 #include <inttypes.h>
 
 enum {
@@ -137,6 +139,11 @@ void mover_handle_absent(struct mover *m, struct peer *peer)
     assert(cell->presence != MOVER_PRESENT && cell->presence != MOVER_UNASKED);
     if (cell->presence == MOVER_SILENT && m->goal.kind == MOVER_FINISH) {
         mover_end(m, MOVER_UNREACHABLE, "the cell %.*s doesn't answer", SHOWN(cell->name));
+    } else if (group_endpoints_detached(cell->endpoints)) {
+        mover_end(m, MOVER_REFUSED,
+                  "the cell %.*s of the group backup is missing; restore it too, and name all "
+                  "restored cells in one command: lockctl group add ENDPOINTS...",
+                  SHOWN(cell->name));
     } else if (cell->presence == MOVER_SILENT) {
         mover_await(m, peer);
     } else if (cell->presence == MOVER_FOREIGN) {

@@ -9,6 +9,8 @@
  */
 #include "lockd/mover/internal.h"
 
+#include "lease/api/group_backup.h"
+
 static void ask_next(struct mover *m);
 static void on_look(struct mover *m);
 static void on_map(struct mover *m);
@@ -113,6 +115,10 @@ static void ask_next(struct mover *m)
     }
     for (int turn = 0; turn < 2; turn++) {
         for (struct peer *peer = m->peers; peer < m->peers + m->peers_count; peer++) {
+            if (group_endpoints_detached(peer->cell.endpoints) &&
+                peer->cell.presence == MOVER_UNASKED) {
+                peer->cell.presence = MOVER_SILENT;
+            }
             if (peer->cell.presence == MOVER_UNASKED) {
                 ask(m, peer, (struct group_order){.step = GROUP_LOOK}, on_look);
                 return;
@@ -192,6 +198,20 @@ static bool is_of_this_group(const struct mover *m, const struct group_map *map)
                               shares_a_cell(map, known) || shares_a_cell(map, &m->in_force.map)));
 }
 
+/* Returns true if `map`, which is in force in `m->asked`, would mix the cells of a group backup
+ * with other cells.  A detached map hides whether the live cells still answer, so it may be the
+ * newest map only among cells of one backup.  A cell that has already switched to the map of the
+ * restored group belongs to them. */
+static bool mixes_backups(const struct mover *m, const struct group_map *map)
+{
+    const struct group_map *known = &m->in_force.map;
+    if (!group_map_detached(known)) {
+        return known->epoch > 0 && group_map_detached(map) && map->epoch > known->epoch;
+    }
+    return !bytes_equal(map->cells[0].endpoints, known->cells[0].endpoints) &&
+           group_cell_by_id(map, m->peers[0].cell.id) == NULL;
+}
+
 static void on_map(struct mover *m)
 {
     const bool sealed = m->order.maps.next;
@@ -213,6 +233,13 @@ static void on_map(struct mover *m)
     }
     if (!is_of_this_group(m, &m->parsed)) {
         conclude(m, MOVER_FOREIGN);
+        return;
+    }
+    if (!sealed && mixes_backups(m, &m->parsed)) {
+        mover_end(m, MOVER_REFUSED,
+                  "the cells at %.*s and %.*s aren't restored from the same group backup; restore "
+                  "all cells from one backup, or give a surviving member as --endpoints",
+                  SHOWN(m->peers[0].cell.endpoints), SHOWN(m->asked->cell.endpoints));
         return;
     }
     /* This cell is stuck in a map change that was interrupted halfway: its shard map is older than

@@ -8,6 +8,8 @@
  */
 #include "lockd/mover/internal.h"
 
+#include "lease/api/group_backup.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -423,10 +425,12 @@ static bool keep_or_lose_members(struct mover *m, struct group_map *map)
 
 /* Checks that restored cells may rejoin the group.  Their maps come from backups and may lack newer
  * cells, so at least one member that wasn't restored must answer.  The check also passes if the
- * operator has confirmed that no such member exists. */
+ * operator has confirmed that no such member exists, or if all cells of one group backup are
+ * restored, and so form a group of their own. */
 static bool check_survivor(struct mover *m, const struct group_map *map)
 {
     bool readmits = false, has_survivor = m->goal.no_survivor;
+    has_survivor = has_survivor || (group_map_detached(&m->in_force.map) && !m->goal.lost);
     for (const struct peer *p = m->peers; p < m->peers + m->peers_count; p++) {
         const bool present = p->cell.presence == MOVER_PRESENT;
         readmits = readmits || (is_restored(&p->cell, MOVER_PRESENT) &&

@@ -58,7 +58,7 @@ foreach unit : [
     'check_session', 'check_txn']],
   ['tools', [], ['lockbench', 'stuck']],
   ['tools', [mover_lib, lease_lib, paxos_lib],
-   ['mover', 'mover_faults', 'mover_finish', 'mover_twophase']],
+   ['mover', 'mover_backup', 'mover_faults', 'mover_finish', 'mover_twophase']],
   ['lockd/steward', [steward_lib, lease_lib, paxos_lib], ['endpoints']],
 ]
   foreach name : unit[2]

@@ -22,7 +22,7 @@ struct group_command {
     char *full_name;
     struct remotes all;
     struct mover_goal goal;
-    struct remote_facts facts[GROUP_CELLS_MAX];
+    struct remote_facts facts[GROUP_CELLS_MAX + 1]; /* The last is for --endpoints. */
     struct bytes lost_cells[GROUP_CELLS_MAX];
     struct group_cell restored_cells[GROUP_CELLS_MAX];
 };
@@ -211,7 +211,7 @@ static enum exit_code check_group_of_name(const struct group_command *c, struct 
  * to the cells that may be readmitted to the group. */
 static enum exit_code contact_entry_cell(struct group_command *c)
 {
-    struct remote_facts *facts = &c->facts[GROUP_CELLS_MAX - 1];
+    struct remote_facts *facts = &c->facts[GROUP_CELLS_MAX];
     struct remote *r = find(c, "--endpoints", c->ctl->endpoints);
     const enum exit_code code = r == NULL ? EXIT_USAGE : remote_describe(r, facts);
     if (code == EXIT_DONE && c->goal.lost && facts->endpoints[0] != 0) {
@@ -309,7 +309,7 @@ static const struct group_verb {
     const char *expected;
 } verbs[] = {
     {"create", create, 1, 1, "the group's NAME is"},
-    {"add", add, 1, GROUP_CELLS_MAX - 1, "the cell's ENDPOINTS are"},
+    {"add", add, 1, GROUP_CELLS_MAX, "the cell's ENDPOINTS are"},
     {"remove", remove_cell, 1, GROUP_CELLS_MAX - 1, "the name of a CELL is"},
     {"move", move, 0, 2, "NAME CELL or nothing is"},
     {"pin", pin, 1, 2, "NAME CELL or --remove NAME is"},
