@@ -43,6 +43,7 @@ slow_process_tests = [
   'slips', 'overload', 'pause', 'notify', 'top', 'old_copy', 'listings', 'backup_levels',
   'backups', 'setup_drills', 'lockctl_users', 'lockcheck', 'monitoring', 'released_twophase', 'diagnoses',
   'read_replicas', 'publish', 'mixed_group', 'forward', 'forward_identity', 'forward_random',
+  'group_backup',
   'forwarded_clients', 'steward',
   'group_health',
   'group_moves',

@@ -220,8 +220,11 @@ TABLE = (
     # A backup consists of the store's rows, and is loaded once to verify it.
     ("tools/lockctl/commands/backup/file*",
      ["tools/lockctl/commands/backup/*", "tools/lockctl/os/new_file.h", "lease/lease.h",
+      "lease/api/group_map.h", "lease/group/backup.h",
       "paxos/base/*", "paxos/types.h", "lockd/store/backup.h", "lockd/store/store.h"],
      Except({"ev.h", "jansson.h", "xxhash.h", "pthread.h"} | SOCKETS)),
+    ("tools/lockctl/commands/backup/group.c", ["tools/lockctl/*", "lockd/mover/cut.h"],
+     Except({"ev.h", "sqlite3.h", "xxhash.h", "pthread.h"} | SOCKETS)),
     # Copies of directories compare contents by the cell's checksums, and check names as it does.
     ("tools/lockctl/commands/tree/*",
      ["tools/lockctl/*", "libclient/lockd.h", "lease/command.h", "paxos/base/hash.h"],

@@ -13,6 +13,7 @@
 #include "tools/lockctl/commands/backup/backup.h"
 
 #include "paxos/base/min_max.h"
+#include "tools/lockctl/commands/backup/transfer.h"
 #include "tools/lockctl/os/clock.h"
 
 #include <assert.h>
@@ -37,8 +38,7 @@ static_assert(CELL_ENDPOINTS_MAX <= 32, "each is a bit");
 struct backup {
     const struct lockctl *ctl;
     struct admin_request *admin_request;
-    struct backup_file *file;
-    struct backup_facts facts; /* Of the snapshot; slot 0: no piece of it has come yet. */
+    struct transfer transfer;
     size_t source;             /* The endpoint in use; CELL_ENDPOINTS_MAX: none. */
     uint32_t tried;            /* The endpoints tried since the last piece came, a bit each. */
     unsigned failures;         /* In a row. */
@@ -51,8 +51,6 @@ struct backup {
     bool asks_all;                /* Although the only endpoint is a local socket. */
     bool unconfirmed;             /* A replica is ready, but `slot_min` is not known yet. */
     uint64_t lag_deadline_ms; /* Until then, wait for the best replica to reach `slot_min`. */
-    struct wire_snapshot_cursor next; /* Where the next piece begins. */
-    uint64_t bytes;                  /* Received of this snapshot. */
     uint64_t received_ms;        /* When the last piece came, else the start; for --timeout. */
     uint64_t progress_ms;        /* When the last progress message was printed. */
     char why[BACKUP_WHY_MAX];    /* The reason of the last failure. */
@@ -70,7 +68,8 @@ static void show_progress(struct backup *b, bool last)
     }
     b->progress_ms = now_ms;
     fprintf(stderr, "\rlockctl: backup: %.1f MiB, %" PRIu64 " rows%s",
-            (double)b->bytes / (1024 * 1024), backup_rows(b->file), last ? "\n" : "");
+            (double)b->transfer.bytes / (1024 * 1024), backup_rows(b->transfer.file),
+            last ? "\n" : "");
 }
 
 /* ----------------------------------------------------------------------- source */
@@ -261,13 +260,11 @@ static bool choose_source(struct backup *b)
     b->source = best;
     b->denial_advice = denial_advice(b->ctl, status);
     b->failures = 0;
-    b->next.size = 0;
-    b->bytes = 0;
     b->omits_level = false;
-    b->facts = (struct backup_facts){.level = status->level};
-    snprintf(b->facts.cell, sizeof b->facts.cell, "%.*s", width(status->cell),
-             status->cell.data);
-    snprintf(b->facts.cell_id, sizeof b->facts.cell_id, "%.*s", width(status->cell_id),
+    b->transfer = (struct transfer){.file = b->transfer.file, .facts.level = status->level};
+    struct backup_facts *facts = &b->transfer.facts;
+    snprintf(facts->cell, sizeof facts->cell, "%.*s", width(status->cell), status->cell.data);
+    snprintf(facts->cell_id, sizeof facts->cell_id, "%.*s", width(status->cell_id),
              status->cell_id.data);
     print_verbose(b->ctl, /* name= */ NULL, "from replica %" PRIu64 " at %s", status->replica,
                   cell_endpoint(b->admin_request->cell, best));
@@ -285,18 +282,9 @@ enum step {
     DENIED, /* This client has no right to it at this endpoint. */
 };
 
-/* Is it the requested piece, and of the same snapshot as the earlier ones? */
-static bool is_requested(const struct backup *b, const struct wire_snapshot_piece *part)
-{
-    return part != NULL && part->at.size == b->next.size &&
-           memcmp(part->at.bytes, b->next.bytes, b->next.size) == 0 &&
-           (b->facts.slot == 0 ||
-            (part->slot == b->facts.slot && part->digest == b->facts.digest));
-}
-
 static enum step store_piece(struct backup *b, const struct wire_snapshot_piece *part)
 {
-    if (!is_requested(b, part)) {
+    if (!transfer_expects(&b->transfer, part)) {
         snprintf(b->why, sizeof b->why, "the replica continued with a different snapshot");
         return GONE;
     }
@@ -305,28 +293,13 @@ static enum step store_piece(struct backup *b, const struct wire_snapshot_piece 
                  "the replica still has an older snapshot open; try again in a minute");
         return GONE;
     }
-    if (b->facts.slot == 0) {
-        if (!backup_restart(b->file, b->why)) {
-            return FAILED;
-        }
-        b->facts.slot = part->slot;
-        b->facts.position = (uint32_t)part->position;
-        b->facts.digest = part->digest;
-        b->facts.members_number = part->members_number;
-        b->facts.level = part->cell_level > b->facts.level ? part->cell_level : b->facts.level;
-        b->facts.wrapped = part->wrapped;
-        b->facts.made_ms = clock_us(CLOCK_REALTIME) / 1000;
-    }
-    if (!backup_add(b->file, part->data.data, part->data.size, part->checksum, b->why)) {
+    if (!transfer_store(&b->transfer, part, b->why)) {
         return FAILED;
     }
-    b->bytes += part->data.size;
     b->received_ms = clock_now_ms();
     b->failures = 0;
     b->tried = 0;
     b->denied = false;
-    b->next = part->next;
-    b->facts.total = part->total;
     return part->next.size > 0 ? PIECE : LAST_PIECE;
 }
 
@@ -348,13 +321,9 @@ static enum step step_after_error(struct backup *b, const struct wire_reply *rep
 
 static enum step request_piece(struct backup *b)
 {
-    const bool states_level = b->facts.slot == 0 && !b->omits_level;
-    struct wire_request request = {.method = OP_CELL_BACKUP,
-                                   .max_level = states_level ? backup_max_level() : 0,
-                                   .slot = b->facts.slot,
-                                   .at = b->next,
-                                   .if_generation = WIRE_ANY,
-                                   .if_instance = WIRE_ANY};
+    const bool states_level = b->transfer.facts.slot == 0 && !b->omits_level;
+    struct wire_request request = transfer_request(&b->transfer);
+    request.max_level = states_level ? request.max_level : 0;
     struct wire_reply reply;
     /* Leaves time for other replicas. */
     const uint64_t piece_timeout_ms = b->ctl->timeout_ms / FAILURES_MAX + 1;
@@ -409,7 +378,7 @@ enum exit_code backup_fetch(struct admin_request *a, struct backup_file *file,
     const uint64_t half_ms = a->ctl->timeout_ms / 2;
     struct backup b = {.ctl = a->ctl,
                        .admin_request = a,
-                       .file = file,
+                       .transfer.file = file,
                        .source = CELL_ENDPOINTS_MAX,
                        .start_ms = now_ms,
                        .received_ms = now_ms,
@@ -418,10 +387,10 @@ enum exit_code backup_fetch(struct admin_request *a, struct backup_file *file,
     const enum step step = fetch(&b);
     if (step == LAST_PIECE) {
         show_progress(&b, /* last= */ true);
-        b.facts.maybe_old = b.slot_min == 0;
-        *ret_fetched =
-            (struct backup_fetched){.facts = b.facts, .bytes = b.bytes, .source = b.source};
-        if (!b.facts.maybe_old || !only_current) {
+        b.transfer.facts.maybe_old = b.slot_min == 0;
+        *ret_fetched = (struct backup_fetched){
+            .facts = b.transfer.facts, .bytes = b.transfer.bytes, .source = b.source};
+        if (!b.transfer.facts.maybe_old || !only_current) {
             return EXIT_DONE;
         }
     }

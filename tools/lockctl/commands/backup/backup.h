@@ -7,7 +7,7 @@
 #define TOOLS_LOCKCTL_COMMANDS_BACKUP_BACKUP_H
 
 #include "tools/lockctl/client/admin_request.h"
-#include "tools/lockctl/commands/backup/file.h"
+#include "tools/lockctl/commands/backup/file_check.h"
 
 struct backup_fetched {
     struct backup_facts facts;
@@ -28,5 +28,9 @@ void backup_report(struct admin_request *a, size_t source, uint64_t age_ms);
 /* Reports a good backup of the cell with this id to any of its replicas. */
 enum exit_code backup_report_anywhere(struct admin_request *a, const char *cell_id,
                                       uint64_t age_ms);
+
+/* Verifies a file, and prints only a failure. */
+enum exit_code backup_verify(const struct lockctl *ctl, const char *file,
+                             struct backup_summary *ret_summary);
 
 #endif

@@ -3,9 +3,13 @@
  * command.c -- lockctl backup: its options, where the backup goes, and its output.
  *
  *     backup.c      fetches a snapshot, and reports a good backup to the cell
+ *     transfer.c    requests and stores the snapshot's pieces
  *     file.c        writes it to a file or to standard output
  *     file_check.c  --verify
  *     folder.c      --keep
+ *     group.c       --group: fetches a snapshot of every cell, at one cut
+ *     set.c         the folder with these files
+ *     group_check.c --group --verify
  *
  * A backup is *good* once it is verified, has all writes from before its start, and is on disk.
  * Only a good one is reported to the cell, and only a good one displaces older ones.
@@ -14,6 +18,7 @@
 #include "tools/lockctl/commands/backup/backup.h"
 #include "tools/lockctl/commands/backup/file_check.h"
 #include "tools/lockctl/commands/backup/folder.h"
+#include "tools/lockctl/commands/backup/group.h"
 #include "tools/lockctl/os/clock.h"
 
 #include <errno.h>
@@ -27,7 +32,7 @@
 enum { DISK_RESERVE_MIB = 64 }; /* The default of "disk_reserve_mib" in lockd.conf. */
 
 struct backup_line {
-    bool verify, record;
+    bool verify, record, group, has_config;
     uint64_t keep; /* 0: the argument is a file. */
     uint64_t disk_reserve_mib;
 };
@@ -77,7 +82,7 @@ static bool take_config(const struct option_input *in)
                  socket != NULL ? "" : "/lockd.sock");
         ctl->endpoints = endpoint;
         ctl->ca = ctl->cert = ctl->key = ctl->tls_name = ctl->credential = NULL;
-        ctl->has_new_options = true;
+        ctl->has_new_options = o->has_config = true;
         o->disk_reserve_mib = (uint64_t)reserve;
     } else if (valid) {
         usage_error(ctl, "--config: this replica has no local socket; set \"local_socket\"");
@@ -111,6 +116,9 @@ static const struct option_row backup_options[] = {
      .excludes = {"--keep", "--verify"},
      .help = "verify FILE, and report it to its cell as a good backup; only needed for a copy "
              "that went through a pipe, once it is stored"},
+    {"group", SETS_FLAG(struct backup_line, group), .rank = 2, .excludes = {"--config", "--record"},
+     .help = "save all cells of the group in the new folder DIRECTORY, at a cut that splits no "
+             "transaction and no move; with --verify, check such folders"},
     OPTIONS_END};
 
 static bool take_options(struct lockctl *ctl, int argc, char **argv, struct backup_line *o)
@@ -122,6 +130,12 @@ static bool take_options(struct lockctl *ctl, int argc, char **argv, struct back
     const char *wrong = NULL;
     if (o->verify + o->record + (o->keep > 0) > 1) {
         wrong = "--verify, --record and --keep are mutually exclusive";
+    } else if (o->group && (o->record || o->has_config)) {
+        wrong = "--group can't be combined with --config or --record; it must reach all cells, so "
+                "give --endpoints and an operator's certificate";
+    } else if (o->group && (count == 0 || (count > 1 && !o->verify) || argv[optind][0] == '\0' ||
+                            strcmp(argv[optind], "-") == 0)) {
+        wrong = "expected one DIRECTORY after --group";
     } else if (o->keep > 0 && (count != 1 || strcmp(argv[optind], "-") == 0)) {
         wrong = "expected one DIRECTORY after --keep N";
     } else if (count == 0 || (count > 1 && !o->verify) || argv[optind][0] == '\0') {
@@ -156,9 +170,14 @@ static void print_summary(const struct lockctl *ctl, const char *file,
         print_error(ctl, /* name= */ NULL,
                     "no master served when it was made, so writes before that may be missing");
     }
+    if (s->group_backup != 0) {
+        print_error(ctl, /* name= */ NULL,
+                    "this is one file of a group backup; to check all of it: lockctl backup "
+                    "--group --verify DIRECTORY");
+    }
 }
 
-static enum exit_code verify(const struct lockctl *ctl, const char *file,
+enum exit_code backup_verify(const struct lockctl *ctl, const char *file,
                              struct backup_summary *ret_summary)
 {
     static const enum exit_code codes[] = {[BACKUP_GOOD] = EXIT_DONE,
@@ -168,20 +187,29 @@ static enum exit_code verify(const struct lockctl *ctl, const char *file,
                                            [BACKUP_UNKNOWN] = EXIT_OTHER};
     char why[BACKUP_WHY_MAX];
     const enum backup_verdict verdict = backup_check(file, wall_ms(), ret_summary, why);
-    if (verdict == BACKUP_GOOD) {
-        print_summary(ctl, file, ret_summary);
-    } else {
+    if (verdict != BACKUP_GOOD) {
         print_error(ctl, /* name= */ NULL, "%s", why);
     }
     return codes[verdict];
 }
 
-static enum exit_code verify_all(const struct lockctl *ctl, int count, char **files)
+static enum exit_code verify(const struct lockctl *ctl, const char *file,
+                             struct backup_summary *ret_summary)
+{
+    const enum exit_code code = backup_verify(ctl, file, ret_summary);
+    if (code == EXIT_DONE) {
+        print_summary(ctl, file, ret_summary);
+    }
+    return code;
+}
+
+static enum exit_code verify_all(const struct lockctl *ctl, bool of_group, int count, char **files)
 {
     enum exit_code first_failure = EXIT_DONE;
     for (int i = 0; i < count; i++) {
         struct backup_summary summary;
-        const enum exit_code code = verify(ctl, files[i], &summary);
+        const enum exit_code code =
+            of_group ? group_backup_verify(ctl, files[i]) : verify(ctl, files[i], &summary);
         first_failure = first_failure != EXIT_DONE ? first_failure : code;
     }
     return first_failure;
@@ -232,6 +260,12 @@ static void print_result(const struct lockctl *ctl, const char *path,
                 "rows, %" PRIu64 " bytes\n",
                 shown_name(path, "standard output"), facts->cell, result->revision, facts->slot,
                 result->rows, fetched->bytes);
+    }
+    if (result->group.count > 1) {
+        print_error(ctl, /* name= */ NULL,
+                    "this is only one of the %" PRIu32 " cells of the group %s; to save all of "
+                    "them consistently: lockctl backup --group DIRECTORY",
+                    result->group.count, result->group.name);
     }
     if (!result->loaded) {
         print_error(ctl, /* name= */ NULL,
@@ -312,9 +346,19 @@ static enum exit_code make_in_folder(const struct lockctl *ctl, const struct bac
                                      const char *path)
 {
     struct backup_folder folder;
-    const enum exit_code code = backup_folder_open(&folder, path)
-                                    ? make(ctl, o, folder.file, &folder)
-                                    : fail_folder(ctl, "DIRECTORY can't be used");
+    enum exit_code code;
+    if (!backup_folder_open(&folder, path)) {
+        code = fail_folder(ctl, "DIRECTORY can't be used");
+    } else if (o->group) {
+        folder.of_group = true;
+        const struct group_backup_target target = {.path = folder.file,
+                                                   .folder = &folder,
+                                                   .keep = o->keep,
+                                                   .free_min = 2 * o->disk_reserve_mib << 20};
+        code = group_backup_make(ctl, &target);
+    } else {
+        code = make(ctl, o, folder.file, &folder);
+    }
     backup_folder_close(&folder);
     return code;
 }
@@ -330,13 +374,16 @@ static enum exit_code cmd_backup(struct lockctl *ctl, int argc, char **argv)
     signal(SIGPIPE, SIG_IGN);
     signal(SIGXFSZ, SIG_IGN);
     if (o.verify) {
-        return verify_all(ctl, argc - optind, argv + optind);
+        return verify_all(ctl, o.group, argc - optind, argv + optind);
     }
     if (o.record) {
         return record(ctl, path);
     }
     if (o.keep > 0) {
         return make_in_folder(ctl, &o, path);
+    }
+    if (o.group) {
+        return group_backup_make(ctl, &(struct group_backup_target){.path = path});
     }
     if (strcmp(path, "-") == 0 && isatty(STDOUT_FILENO)) {
         return usage_error(ctl,
@@ -354,10 +401,11 @@ const struct command backup_command = {
     .forms = {{.operands = "FILE"},
               {.operands = "--keep N DIRECTORY"},
               {.operands = "--verify FILE..."},
-              {.operands = "--record FILE"}},
+              {.operands = "--record FILE"},
+              {.operands = "--group [--keep N | --verify] DIRECTORY"}},
     .summary = "Copy a consistent snapshot of the cell to FILE, or verify one.",
     .text = "The cell keeps serving. Any replica can send the copy, which includes every\n"
             "write acknowledged before the command started. FILE appears, or is replaced,\n"
             "only when the copy is complete, checked and on disk. It is an SQLite file for\n"
             "lockd restore. A FILE of - means standard output or input. You must be root or\n"
-            "an operator, at any replica.\n"};
+            "an operator, at any replica. For --group, you must be an operator in all cells.\n"};

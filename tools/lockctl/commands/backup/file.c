@@ -4,6 +4,7 @@
  */
 #include "tools/lockctl/commands/backup/file.h"
 
+#include "lease/group/backup.h"
 #include "lease/lease.h"
 #include "lockd/store/backup.h"
 #include "paxos/base/hash.h"
@@ -280,6 +281,13 @@ static bool put_hex(struct backup_file *f, const char *name, uint64_t value)
     return put_text(f, name, text);
 }
 
+static bool mark_group_backup(struct backup_file *f, uint64_t id)
+{
+    static_assert(BACKUP_VERSION_GROUP == 2, "as in the statement");
+    return put_hex(f, "group_backup", id) &&
+           sqlite3_exec(f->db, "PRAGMA user_version=2", NULL, NULL, NULL) == SQLITE_OK;
+}
+
 static bool put_facts(struct backup_file *f, const struct backup_facts *facts,
                       uint64_t revision)
 {
@@ -291,6 +299,7 @@ static bool put_facts(struct backup_file *f, const struct backup_facts *facts,
            put_number(f, "rows", f->rows) && put_hex(f, "total", facts->total) &&
            put_number(f, "level", facts->level) && put_text(f, "lockd", LOCKD_VERSION) &&
            put_number(f, "maybe_old", facts->maybe_old) &&
+           (facts->group_backup == 0 || mark_group_backup(f, facts->group_backup)) &&
            put_text(f, "checksum", BACKUP_SEAL_BLANK);
 }
 
@@ -326,6 +335,21 @@ struct lease_state *backup_new_state(struct new_file *unfinished)
     const struct lease_limits limits = LEASE_LIMITS_DEFAULT;
     allocator.context = unfinished;
     return lease_new(&allocator, &limits);
+}
+
+void backup_describe_group(const struct lease_state *l, struct backup_group *ret_group)
+{
+    const struct group_map *map = lease_group_map(l);
+    *ret_group = (struct backup_group){.count = 0};
+    if (map == NULL) {
+        return;
+    }
+    memcpy(ret_group->name, map->name.data, map->name.size);
+    ret_group->epoch = map->epoch;
+    ret_group->count = map->cells_count;
+    for (uint32_t i = 0; i < map->cells_count; i++) {
+        memcpy(ret_group->cells[i], map->cells[i].name.data, map->cells[i].name.size);
+    }
 }
 
 bool backup_is_name(const char *text)
@@ -430,7 +454,16 @@ static bool verify(struct backup_file *f, const struct backup_facts *facts,
     *ret_result = (struct backup_result){.revision = lease_position(l).revision,
                                          .rows = f->rows,
                                          .loaded = loaded && !facts->wrapped};
+    bool is_at_cut = true;
+    if (ret_result->loaded) {
+        backup_describe_group(l, &ret_result->group);
+        is_at_cut = facts->group_backup == 0 || lease_group_activity(l).number == facts->activity;
+    }
     lease_free(l);
+    if (ok && !is_at_cut) {
+        return fail(ret_why, "the snapshot isn't the one that the cell has confirmed",
+                    "give --endpoints of one cell, and check that the map's endpoints are right");
+    }
     return ok && (loaded || facts->level > backup_max_level() ||
                   fail(ret_why, "the snapshot isn't a valid state with the cell's digest",
                        "the replica's store may be damaged; see its log"));

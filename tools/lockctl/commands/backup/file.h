@@ -13,6 +13,8 @@
 #ifndef TOOLS_LOCKCTL_COMMANDS_BACKUP_FILE_H
 #define TOOLS_LOCKCTL_COMMANDS_BACKUP_FILE_H
 
+#include "lease/api/group_map.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -34,6 +36,17 @@ struct backup_facts {
     uint64_t total;   /* Sum of the checksums of all pieces. */
     uint64_t made_ms; /* Unix time. */
     bool maybe_old;   /* No master has confirmed that it has all earlier writes. */
+    /* In a group backup: its id, which isn't 0, and the activity number that the state must have;
+     * see lockd/mover/cut.h. */
+    uint64_t group_backup, activity;
+};
+
+/* The group to which a saved state belongs. */
+struct backup_group {
+    char name[GROUP_NAME_MAX + 1];
+    uint64_t epoch;
+    uint32_t count; /* 0: the state has no map. */
+    char cells[GROUP_CELLS_MAX][GROUP_NAME_MAX + 1];
 };
 
 /* Creates the temporary file.  `path` "-" is standard output.  NULL: failed.  If a function
@@ -63,6 +76,8 @@ uint8_t backup_max_level(void);
 struct new_file;
 struct lease_state *backup_new_state(struct new_file *unfinished);
 
+void backup_describe_group(const struct lease_state *l, struct backup_group *ret_group);
+
 /* Can a cell have this name? */
 bool backup_is_name(const char *text);
 
@@ -71,6 +86,7 @@ struct backup_result {
     uint64_t rows;
     bool loaded;  /* Otherwise only the checksums are verified. */
     bool durable; /* False: it went into a pipe or a device, and nothing more is known. */
+    struct backup_group group;
 };
 
 /* After the last piece: verifies the state by loading it as a replica does, and gives the file

@@ -126,6 +126,8 @@ static enum backup_verdict judge(const struct backup_input *input, struct lease_
     ret_summary->revision = lease_position(l).revision;
     ret_summary->nodes = lease_counts(l).nodes;
     ret_summary->file_bytes = input->size;
+    ret_summary->group_backup = backup_input_group_id(input);
+    backup_describe_group(l, &ret_summary->group);
     return BACKUP_GOOD;
 }
 

@@ -26,6 +26,8 @@ struct backup_summary {
     uint64_t revision;
     uint64_t nodes;
     uint64_t file_bytes;
+    uint64_t group_backup; /* The id of the group backup to which the file belongs; 0: none. */
+    struct backup_group group;
 };
 
 /* Verifies a backup; the `file` "-" is standard input.  `now_ms` is the Unix time.  Sets

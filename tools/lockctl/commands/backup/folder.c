@@ -4,6 +4,8 @@
  */
 #include "tools/lockctl/commands/backup/folder.h"
 
+#include "tools/lockctl/commands/backup/set.h"
+
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -93,8 +95,9 @@ bool backup_folder_open(struct backup_folder *ret_folder, const char *path)
         return errno != EWOULDBLOCK; /* Some network file systems can't lock a folder. */
     }
     for (const char *name; (name = next_name(f)) != NULL;) {
-        if (fnmatch(UNFINISHED ".??????", name, /* flags= */ 0) == 0) {
-            (void)unlinkat(dirfd(f->entries), name, /* flags= */ 0);
+        if (fnmatch(UNFINISHED ".??????", name, /* flags= */ 0) == 0 &&
+            unlinkat(dirfd(f->entries), name, /* flags= */ 0) != 0) {
+            (void)set_remove(dirfd(f->entries), name);
         }
     }
     return true;
@@ -118,7 +121,7 @@ bool backup_folder_name(struct backup_folder *f, const struct backup_facts *fact
     snprintf(name, sizeof name, "%.63s.%0*" PRIu64 ".%s.%s.backup", facts->cell, DIGITS_MIN,
              last + 1, time, facts->cell_id);
     /* The replica has supplied the cell's name and id, so check them. */
-    if (!backup_is_name(facts->cell) || !backup_is_name(facts->cell_id) ||
+    if (!(f->of_group || backup_is_name(facts->cell)) || !backup_is_name(facts->cell_id) ||
         number_of(name, facts->cell, facts->cell_id) != last + 1) {
         errno = EINVAL;
         return false;
@@ -145,7 +148,7 @@ static bool list(struct backup_folder *f, const struct backup_facts *facts,
         const uint64_t number = number_of(name, facts->cell, facts->cell_id);
         struct stat found;
         if (number == 0 || fstatat(dirfd(f->entries), name, &found, AT_SYMLINK_NOFOLLOW) != 0 ||
-            !S_ISREG(found.st_mode)) {
+            (found.st_mode & S_IFMT) != (f->of_group ? S_IFDIR : S_IFREG)) {
             continue;
         }
         if (*ret_count == capacity) {
@@ -177,8 +180,10 @@ bool backup_folder_trim(struct backup_folder *f, const struct backup_facts *fact
     if (listed && count > keep) {
         qsort(entries, count, sizeof *entries, newest_first);
         for (size_t i = keep; i < count; i++) {
-            if (unlinkat(dirfd(f->entries), entries[i].name, /* flags= */ 0) != 0 &&
-                errno != ENOENT) {
+            const bool removed =
+                f->of_group ? set_remove(dirfd(f->entries), entries[i].name)
+                            : unlinkat(dirfd(f->entries), entries[i].name, /* flags= */ 0) == 0;
+            if (!removed && errno != ENOENT) {
                 error = errno;
             }
         }

@@ -8,6 +8,8 @@
  * The number orders the backups, so a wrong clock can't make a new one seem old.  Only regular
  * files with such a name, and with the name and id of the new backup's cell, are ever deleted.
  * So a cell that was set up again, and is empty, doesn't displace the backups of the lost one.
+ *
+ * Backups of a group are folders (see set.h), and have the group's name and its root cell's id.
  */
 #ifndef TOOLS_LOCKCTL_COMMANDS_BACKUP_FOLDER_H
 #define TOOLS_LOCKCTL_COMMANDS_BACKUP_FOLDER_H
@@ -20,6 +22,7 @@
 struct backup_folder {
     const char *path; /* Borrowed. */
     DIR *entries;
+    bool of_group; /* Set it if the backups are those of a group. */
     char file[PATH_MAX]; /* The path for backup_begin(); after backup_folder_name(), the final
                             one. */
 };
