@@ -42,6 +42,7 @@ nav:
       - Audit log: operating/audit.md
       - Monitor: operating/monitor.md
       - operating/backup.md
+      - operating/group-backup.md
       - Maintain: operating/maintain.md
       - Upgrade: operating/upgrade.md
       - Troubleshoot: operating/troubleshoot.md
