@@ -63,6 +63,7 @@ nav:
       - Comparison: reference/comparison.md
       - reference/glossary.md
       - releases.md
+      - releases-earlier.md
   - Protocol:
       - reference/protocol/README.md
       - reference/protocol/writing-a-client.md
