@@ -234,6 +234,13 @@ CODING void code_quota(struct coder *k, struct lease_command *c)
     CODE_NUMBER(k, c->quota_bytes);
 }
 
+CODING void code_voting_over(struct coder *k, struct lease_command *c)
+{
+    if (lease_command_is_prompt(c)) {
+        CODE_NUMBER(k, c->release.voting_over);
+    }
+}
+
 CODING void code_twophase(struct coder *k, struct lease_command *c)
 {
     if (c->type == LEASE_CMD_TWOPHASE_START) {
@@ -294,6 +301,7 @@ CODING void code_arguments(struct coder *k, struct lease_command *c)
         code_bytes(k, &c->path);
         CODE_NUMBER(k, c->handle);
         CODE_NUMBER(k, c->token);
+        code_voting_over(k, c);
         return;
     case LEASE_CMD_CANCEL:
         CODE_NUMBER(k, c->target.request);
@@ -316,6 +324,7 @@ CODING void code_arguments(struct coder *k, struct lease_command *c)
         CODE_NUMBER(k, c->handle);
         CODE_NUMBER(k, c->if_instance);
         k->malformed |= c->if_instance == LEASE_ANY;
+        code_voting_over(k, c);
         return;
     case LEASE_CMD_STRETCH:
         CODE_NUMBER(k, c->stretch_ms);

@@ -29,14 +29,16 @@
  *     6  transactions, conditions on locks, semaphores (`places`), files that expire, quotas,
  *        numbered names, directories with content
  *     7  ephemeral locks, missing directories are created (`parents`), an OPEN can `replace`,
- *        a PUT that is guarded by the lock of its own node needs no right to read */
+ *        a PUT that is guarded by the lock of its own node needs no right to read
+ *     8  a RELEASE or CLOSE doesn't wait for the decision of a cross-cell transaction */
 enum {
     LEASE_VERSION_MIN = 3,
     LEASE_VERSION_SHARED_OLD_CONTENT = 4,
     LEASE_VERSION_PRINCIPALS = 5,
     LEASE_VERSION_TRANSACTIONS = 6,
     LEASE_VERSION_EPHEMERAL = 7,
-    LEASE_COMMAND_VERSION = LEASE_VERSION_EPHEMERAL,
+    LEASE_VERSION_PROMPT_RELEASE = 8,
+    LEASE_COMMAND_VERSION = LEASE_VERSION_PROMPT_RELEASE,
 };
 
 enum {
@@ -183,6 +185,11 @@ struct lease_command {
             uint64_t cell;    /* The cell to which the locks may migrate; 0: end the binding. */
             uint64_t partner; /* The session in that cell that then owns the locks. */
         } bind;
+        struct {
+            /* The transactions of this cell's reservations up to this number accept no more
+             * votes, so the command may pass them; see lease/twophase/twophase.h. */
+            uint64_t voting_over;
+        } release; /* For RELEASE and CLOSE, from LEASE_VERSION_PROMPT_RELEASE on. */
     };
 
     uint64_t epoch;          /* SESSION_EXPIRE, TIMEOUT, DELAY_OVER, STRETCH: of the master
@@ -228,6 +235,13 @@ struct lease_command {
 static inline unsigned lease_command_version(const struct lease_command *command)
 {
     return LEASE_COMMAND_VERSION - command->versions_back;
+}
+
+/* Returns whether the command has the argument `release`. */
+static inline bool lease_command_is_prompt(const struct lease_command *command)
+{
+    return (command->type == LEASE_CMD_RELEASE || command->type == LEASE_CMD_CLOSE) &&
+           lease_command_version(command) >= LEASE_VERSION_PROMPT_RELEASE;
 }
 
 /* Returns whether the command has a `txn_body`: it is a transaction, or one cell's share of a

@@ -13,6 +13,7 @@
 #include "lease/state/lock.h"
 #include "lease/machine/machine.h"
 #include "lease/state/opener.h"
+#include "lease/twophase/internal.h"
 #include "paxos/base/pure.h"
 
 /* Opening an ephemeral node keeps it alive, and opening a missing one may create it. Both need
@@ -161,6 +162,10 @@ enum lease_rc machine_close(struct lease_state *l, const struct lease_at *at,
     if (opener != NULL) {
         struct node *node = opener->node;
         opener_close(l, opener);
+        /* A reserved node stays until the decision, but no later read may find it. */
+        if (l->twophase.reservations > 0 && lease_command_is_prompt(c) && node_abandoned(node)) {
+            reserved_lock_lost(l, node);
+        }
         node_delete_if_abandoned(l, at, node);
     }
     return LEASE_OK;

@@ -111,7 +111,7 @@ bool reserved_node(const struct lease_state *l, const struct node *node);
 /* Call when the node's lock loses a holder.  That can happen even while a prepared transaction
  * depends on the lock, for example when the holder's session expires.  Sets `holder_lost` in each
  * prepared transaction that reads the node.  Reads of that transaction's paths must then wait until
- * it commits or aborts. */
+ * it commits or aborts.  Also call when a CLOSE leaves an ephemeral node due for deletion. */
 void reserved_lock_lost(struct lease_state *l, const struct node *node);
 
 /* Prepares for a change of the shard map, during which no transaction may create a top-level name.

@@ -256,11 +256,25 @@ static bool counts_as_write(const struct lease_state *l, const struct lease_comm
                : c->create || lease_command_version(c) >= LEASE_VERSION_EPHEMERAL;
 }
 
+/* Returns the number of a prepared transaction that has reserved the very name of a RELEASE or
+ * CLOSE and may still be collecting votes, or 0 if there is none. */
+static uint64_t find_voting(const struct tree *tree, const struct lease_command *c)
+{
+    const struct name_key key = {.path = c->path, .number = c->release.voting_over + 1};
+    const struct reserved_name *name =
+        name_of(tree_find_nearest(tree, &key, compare_key, /* after= */ true));
+    return name != NULL && bytes_equal(name->path, c->path) ? name->number : 0;
+}
+
 uint64_t lease_reserved_against(const struct lease_state *l,
                                 const struct lease_command *command)
 {
     if (l->twophase.reservations == 0) {
         return 0;
+    }
+    if (lease_command_is_prompt(command)) {
+        const uint64_t writer = find_voting(&l->twophase.written, command);
+        return writer != 0 ? writer : find_voting(&l->twophase.read, command);
     }
     struct twophase_name names[TWOPHASE_NAMES_MAX];
     uint32_t count = lease_names_of(command, names);

@@ -21,6 +21,10 @@
  * all its names.  The space that a share may need counts against quotas and limits while it is
  * reserved.
  *
+ * From LEASE_VERSION_PROMPT_RELEASE on, a RELEASE or CLOSE has the same effect as that end.  It
+ * gets LEASE_PAUSED only if its own name is reserved by a transaction that may still be collecting
+ * votes.  Otherwise its client could go on to read old data in a cell that hasn't voted yet.
+ *
  * A *decision* is the coordinator's record of a committed transaction that participants may not
  * have applied yet.  Abort is presumed: a transaction that has no decision, and on which no master
  * is working, counts as aborted.

@@ -136,7 +136,7 @@ static struct step random_step(struct rng *rng)
         step.command = set_acl(path, step.names[0], step.names[1], step.names[2]);
     }
     step.command.principal = text(step.principal);
-    step.command.versions_back = (uint8_t)rng_below(rng, 4);
+    step.command.versions_back = (uint8_t)rng_below(rng, 5);
     return step;
 }
 

@@ -77,6 +77,8 @@ static struct lease_command sample(size_t i)
     samples[10].delay_ms = 60000;
     samples[11].if_instance = 17;
     samples[11].create = true;
+    samples[12].release.voting_over = 31;
+    samples[18].release.voting_over = 32;
     samples[12].ack_floor = 9;
     samples[12].acks_count = 2;
     samples[12].acks[0] = (struct lease_range){11, 11};
@@ -363,7 +365,7 @@ static void test_refused_opens(void **state)
 
     /* What is closed is one instance. */
     const size_t close_size = encode(18, space, sizeof space);
-    memset(space + close_size - 8, 0xff, 8);
+    memset(space + close_size - 16, 0xff, 8); /* `voting_over` follows it. */
     assert_false(decodes(space, close_size));
 }
 

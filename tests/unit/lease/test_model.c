@@ -446,7 +446,7 @@ static void compare_event(struct run *run, const struct lease_command *c,
 static void one_command(struct run *run, const struct lease_at *at)
 {
     struct lease_command command = random_command(&run->workload, &run->model);
-    command.versions_back = (uint8_t)(at->slot % 4);
+    command.versions_back = (uint8_t)(at->slot % 5);
     const uint64_t instances = run->model.instances;
     const uint64_t revision = run->model.revision;
     const struct model_node *found = model_find(&run->model, run->workload.path);

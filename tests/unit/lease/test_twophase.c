@@ -176,6 +176,85 @@ static void a_holder_deletes_its_node_although_it_has_expired(void **state)
     assert_content(cell, "b/f", NULL);
 }
 
+static struct lease_command passing(struct voted voted, struct lease_command command)
+{
+    command.release.voting_over = voted.reservation;
+    return command;
+}
+
+static void a_release_passes_a_reservation_whose_voting_is_over(void **state)
+{
+    for (int commits = 0; commits < 2; commits++) {
+        struct cell *cell = participant_of(state);
+        const uint64_t token = run(cell, locking(1, 1, "b/f")).token;
+        const struct lease_command command = release(1, 2, "b/f", token);
+        assert_run(LEASE_WAITING, cell, locking(2, 1, "b/f"));
+        const struct voted first = reserve(
+            cell, 1, txn(IF(held("b/f", token), exists("b/d")), THEN(put("b/g", "1")), NONE));
+        const struct voted second = reserve(cell, 2, ASKS(exists("b/f")));
+        assert_run(LEASE_PAUSED, cell, passing(first, command));
+        struct lease_command old = passing(second, command);
+        old.versions_back = LEASE_COMMAND_VERSION - LEASE_VERSION_EPHEMERAL;
+        assert_run(LEASE_PAUSED, cell, old);
+        assert_ok(cell, passing(second, command));
+
+        reload(&cell->heap, &cell->l);
+        assert_int_equal(lease_reserved(cell->l, text("b/d"), TWOPHASE_READS), first.reservation);
+        assert_run(LEASE_PAUSED, cell, locking(1, 3, "b/f"));
+        assert_ok(cell, abort_of(second));
+        assert_int_equal(lease_counts(cell->l).held, 0);
+        assert_ok(cell, commits ? commit_of(first) : abort_of(first));
+        assert_int_equal(lease_counts(cell->l).held, 1);
+        assert_content(cell, "b/g", commits ? "1" : "old");
+        scene_renew(state);
+    }
+}
+
+static void a_release_below_a_reserved_directory_does_not_wait(void **state)
+{
+    struct cell *cell = participant_of(state);
+    const uint64_t token = run(cell, locking(1, 1, "b/d/f")).token;
+    const struct voted voted = reserve(cell, 1, WRITES(put_directory("b/d", "new")));
+    struct lease_command command = release(1, 2, "b/d/f", token);
+    command.versions_back = LEASE_COMMAND_VERSION - LEASE_VERSION_EPHEMERAL;
+    assert_run(LEASE_PAUSED, cell, command);
+    assert_ok(cell, release(1, 2, "b/d/f", token));
+    assert_ok(cell, commit_of(voted));
+}
+
+static void a_released_ephemeral_lock_stays_for_the_commit(void **state)
+{
+    for (int deletes = 0; deletes < 2; deletes++) {
+        struct cell *cell = participant_of(state);
+        struct lease_command lock = locking(1, 1, "b/implicit/lock");
+        lock.ephemeral = lock.parents = true;
+        const uint64_t token = run(cell, lock).token;
+        const struct lease_command operation =
+            deletes ? delete_any("b/implicit/lock") : put("b/implicit/lock", "1");
+        const struct voted voted = reserve(cell, 1, by(1, 0, WRITES(operation)));
+        assert_int_equal(voted.vote.then.rc, LEASE_OK);
+        assert_ok(cell, passing(voted, release(1, 2, "b/implicit/lock", token)));
+        reload(&cell->heap, &cell->l);
+        assert_content(cell, "b/implicit/lock", "");
+        assert_ok(cell, commit_of(voted));
+        assert_content(cell, "b/implicit/lock", NULL);
+        assert_content(cell, "b/implicit", NULL);
+        scene_renew(state);
+    }
+}
+
+static void no_read_finds_a_closed_node_that_a_reservation_keeps(void **state)
+{
+    struct cell *cell = participant_of(state);
+    const uint64_t instance = run(cell, open_ephemeral(1, 1, "b/e", LEASE_FILE)).stat.instance;
+    const struct voted voted = reserve(cell, 1, ASKS(exists("b/e")));
+    assert_run(LEASE_PAUSED, cell, close_node(1, 2, "b/e", instance));
+    assert_ok(cell, passing(voted, close_node(1, 2, "b/e", instance)));
+    assert_int_equal(lease_reserved(cell->l, text("b/e"), TWOPHASE_READS), voted.reservation);
+    assert_ok(cell, commit_of(voted));
+    assert_content(cell, "b/e", NULL);
+}
+
 static void a_session_counts_only_with_its_secret_and_principal(void **state)
 {
     struct cell *cell = participant_of(state);
@@ -369,6 +448,10 @@ int main(void)
         scene_test(a_lock_is_granted_only_after_the_decision),
         scene_test(the_last_waiter_of_a_reserved_lock_can_leave),
         scene_test(a_holder_deletes_its_node_although_it_has_expired),
+        scene_test(a_release_passes_a_reservation_whose_voting_is_over),
+        scene_test(a_release_below_a_reserved_directory_does_not_wait),
+        scene_test(a_released_ephemeral_lock_stays_for_the_commit),
+        scene_test(no_read_finds_a_closed_node_that_a_reservation_keeps),
         scene_test(a_session_counts_only_with_its_secret_and_principal),
         scene_test(ephemeral_nodes_stay_until_the_last_reservation_ends),
         scene_test(new_readers_do_not_put_off_a_deletion_or_a_grant),

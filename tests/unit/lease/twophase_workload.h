@@ -315,7 +315,11 @@ static inline enum lease_rc run_other(struct workload *w)
     }
     w->only_top =
         (char)(w->hot != NULL && !one_in(w, 4) ? (uint32_t)w->hot[0] : 'a' + below(w, TOPS));
-    rc = run(cell_of(w, &w->only_top), any_local_command(w)).rc;
+    struct lease_command command = any_local_command(w);
+    if (lease_command_is_prompt(&command) && one_in(w, 2)) {
+        command.release.voting_over = LEASE_NUMBER_MAX;
+    }
+    rc = run(cell_of(w, &w->only_top), command).rc;
     w->only_top = 0;
     return rc;
 }

@@ -189,7 +189,7 @@ static struct lease_command random_command(struct rng *rng, struct sender *sende
     const uint64_t name = opens && rng_below(rng, 4) != 0 ? rng_between(rng, DIRECTORY, OWN - 1)
                                                           : rng_below(rng, NAMES);
     struct lease_command c = {.type = type,
-                              .versions_back = (uint8_t)rng_below(rng, 3),
+                              .versions_back = (uint8_t)rng_below(rng, 4),
                               .principal = some_principal(rng, sender->session),
                               .content = some_list(rng),
                               .path = bytes_of(names[name], strlen(names[name])),
