@@ -374,6 +374,9 @@ void commands_request(struct service *s, const struct service_request *request,
     struct lease_command command;
     commands_make(request, path, &command);
     command.versions_back = s->versions_back;
+    if (s->in_group && lease_command_is_prompt(&command)) {
+        command.release.voting_over = twophase_voting_over(s);
+    }
     if (command.type == LEASE_CMD_GROUP) {
         command.group.cell = s->cell_id;
         /* The order may seal the cell, so a later transaction may be applied in a group. */

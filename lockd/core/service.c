@@ -40,7 +40,8 @@
 /* How far the newest commands that all members support are behind those of this build. */
 static uint8_t versions_back(uint32_t level)
 {
-    const unsigned version = level >= PAXOS_LEVEL_EPHEMERAL ? LEASE_VERSION_EPHEMERAL
+    const unsigned version = level >= PAXOS_LEVEL_ACL_COPIES ? LEASE_VERSION_PROMPT_RELEASE
+                             : level >= PAXOS_LEVEL_EPHEMERAL ? LEASE_VERSION_EPHEMERAL
                              : level >= PAXOS_LEVEL_TRANSACTIONS ? LEASE_VERSION_TRANSACTIONS
                              : level >= PAXOS_LEVEL_PRINCIPALS ? LEASE_VERSION_PRINCIPALS
                              : level >= PAXOS_LEVEL_SHARED_OLD_CONTENT

@@ -163,7 +163,8 @@ static void try_to_decide(struct service *s, struct coordinated_txn *txn)
         return;
     }
     struct twophase_decision decision = {.rc = LEASE_PAUSED};
-    if (!is_aborting(txn)) {
+    /* Other cells rely on this limit (twophase_voting_over()), and the tick may be late. */
+    if (!is_aborting(txn) && s->now_ms - txn->since_ms < TWOPHASE_VOTE_MS) {
         join_votes(s, txn, &decision);
     }
     /* Refuse the transaction if the encoded decision, with the headers of the message and the

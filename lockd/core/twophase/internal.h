@@ -25,6 +25,8 @@ enum {
     TWOPHASE_TICK_MS = 250,
     /* The coordinator aborts a transaction if the votes take longer than this. */
     TWOPHASE_VOTE_MS = 2000,
+    /* After this many ticks, TWOPHASE_VOTE_MS have passed on any other cell's clock too. */
+    TWOPHASE_VOTE_TICKS = TWOPHASE_VOTE_MS / TWOPHASE_TICK_MS * 5 / 4,
     /* A read that has waited this long for a transaction's decision gets LEASE_PAUSED. */
     TWOPHASE_READ_MS = 1000,
     /* The maximum number of stored commit decisions that one FORGET command deletes. */
@@ -155,6 +157,8 @@ struct twophase {
     /* The value of `seen_number` one tick earlier.  Transactions up to this number have stayed
      * prepared for a whole tick, so their decisions are *overdue*. */
     uint64_t old_number;
+    /* The values of `seen_number` at the latest ticks, oldest first. */
+    uint64_t seen_numbers[TWOPHASE_VOTE_TICKS + 1];
 
     struct other_cell cells[GROUP_CELLS_MAX];
     struct name_hint hints[TWOPHASE_HINTS];

@@ -125,4 +125,11 @@ void participant_tick(struct service *s)
         }
         all->seen_number = r.number;
     }
+    memmove(all->seen_numbers, all->seen_numbers + 1, TWOPHASE_VOTE_TICKS * sizeof(uint64_t));
+    all->seen_numbers[TWOPHASE_VOTE_TICKS] = all->seen_number;
+}
+
+uint64_t twophase_voting_over(const struct service *s)
+{
+    return s->twophase->seen_numbers[0];
 }

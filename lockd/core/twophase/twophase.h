@@ -30,6 +30,10 @@ bool twophase_request(struct service *s, const struct service_request *request,
  * transaction arrives.  COMMIT, ABORT, FORGET and a START that the master refuses may wait. */
 bool twophase_may_delay(const struct service *s, const struct lease_command *command);
 
+/* Returns the number up to which this cell's reservations are so old that their coordinators accept
+ * no more votes.  Each of these transactions has reserved all its names, or will never commit. */
+uint64_t twophase_voting_over(const struct service *s);
+
 /* Call when a linearizable read arrives.  If a prepared transaction blocks the read, this function
  * proposes all delayed commands at once (see twophase_may_delay()), because the transaction's
  * COMMIT or ABORT may be among them. */

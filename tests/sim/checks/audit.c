@@ -418,7 +418,8 @@ static bool is_plain(const struct lease_command *c)
 static void check_version(struct world *w, paxos_slot slot, const struct lease_command *c)
 {
     const unsigned version = lease_command_version(c);
-    const uint32_t needed = version >= LEASE_VERSION_EPHEMERAL      ? PAXOS_LEVEL_EPHEMERAL
+    const uint32_t needed = version >= LEASE_VERSION_PROMPT_RELEASE ? PAXOS_LEVEL_ACL_COPIES
+                            : version >= LEASE_VERSION_EPHEMERAL    ? PAXOS_LEVEL_EPHEMERAL
                             : version >= LEASE_VERSION_TRANSACTIONS ? PAXOS_LEVEL_TRANSACTIONS
                                                                     : 0;
     if (audit_members(w)->level < needed) {

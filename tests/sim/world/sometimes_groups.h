@@ -84,6 +84,7 @@
     X(failover_while_reserved, "a master begins with a reservation")                               \
     X(failover_with_decision, "a master begins with a decision")                                   \
     X(order_meets_reservation, "a migration or a map change waits for a transaction")              \
+    X(release_passes_twophase, "a lock is released although it is reserved")                       \
     X(waiter_kept_by_twophase, "a free lock is not granted, because it is reserved")               \
     X(read_waits_for_twophase, "a read after a decision waits for its execution")                  \
     X(read_before_twophase, "a sequential read returns the state before a decided transaction")    \

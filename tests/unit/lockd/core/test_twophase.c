@@ -167,6 +167,45 @@ static void a_late_prepare_is_aborted(void **state)
     scene_free(s);
 }
 
+static void a_release_waits_only_while_votes_may_count(void **state)
+{
+    (void)state;
+    struct scene *s = scene_start(1);
+    open_session(s->west, 0, next_tag(), SESSION);
+    const struct service_request lock = acquire_of(next_tag(), SESSION, WEST_FILE);
+    const uint64_t token = execute(s->west, &lock)->reply.token;
+    prepare_both(s, 0);
+    struct service_request request = request_of(OP_LOCK_RELEASE, next_tag(), SESSION);
+    request.name = word(WEST_FILE);
+    request.token = token;
+    for (uint64_t ms = 0; ms <= 3000; ms += 100) {
+        request.tag = next_tag();
+        const enum lease_rc rc = execute(s->west, &request)->reply.rc;
+        assert_true(ms >= 2400 || rc == LEASE_PAUSED);
+        assert_true(ms < 2900 || rc == LEASE_OK);
+        keepalive(s->west, 0, /* tag= */ 1 + ms, SESSION);
+        pass(s->west, 100);
+    }
+    assert_int_equal(reserved_in(s->west), 1);
+    scene_free(s);
+}
+
+/* The coordinator's timer tick comes only after the vote. */
+static void a_late_vote_does_not_count(void **state)
+{
+    (void)state;
+    struct scene *s = scene_start(1);
+    const uint64_t tag = prepare_both(s, 0);
+    const struct relay vote = intercept(s, TWOPHASE_VOTE);
+    pass(s->east, 1900);
+    s->count = 0;
+    s->east->now_ms += 100;
+    hand_over(s, vote);
+    assert_refused(s->east, tag, LEASE_PAUSED);
+    assert_ended(s, "old");
+    scene_free(s);
+}
+
 static void a_participant_never_decides_alone(void **state)
 {
     (void)state;
@@ -425,6 +464,8 @@ int main(void)
         cmocka_unit_test(only_replicas_and_administrators_relay),
         cmocka_unit_test(each_lost_message_is_made_up_for),
         cmocka_unit_test(a_late_prepare_is_aborted),
+        cmocka_unit_test(a_release_waits_only_while_votes_may_count),
+        cmocka_unit_test(a_late_vote_does_not_count),
         cmocka_unit_test(a_participant_never_decides_alone),
         cmocka_unit_test(only_older_txns_are_presumed_aborted),
         cmocka_unit_test(a_silent_cell_costs_one_timeout),
