@@ -27,7 +27,8 @@
  *
  *     MAY_RESERVE, MAY_WRITE   lease_reserved_against()
  *     MAY_READ                 parked_take()
- *     holders                  lock_serve_queue(), reserved_lock_lost()
+ *     holders                  lock_serve_queue(), reserved_lock_lost(), find_voting()
+ *     voting_is_over           twophase_voting_over(), try_to_decide()
  */
 #ifndef WRITTEN /* The set of names that plain writes change. */
 #define WRITTEN 7
@@ -45,6 +46,8 @@
 #define cached_while_reserved 9
 #define frozen_while_reserved 10
 #define reserved_while_frozen 11
+#define released_while_voting 12
+#define late_vote_counts 13
 #include "common.h"
 
 #define WRITES(t, c) (c == t || c == 2)
@@ -68,6 +71,7 @@ mtype = { HELD, FREE, GRANTED };
 mtype lock = HELD;
 bool end_is_known; /* A client has learnt that the holding is over. */
 bool is_too_late;  /* That client has then read a name without transaction 0's change. */
+bool voting_is_over; /* The time for the votes on this attempt of transaction 0 has passed. */
 
 bool is_cached, is_frozen;
 byte cached, parcel;
@@ -95,7 +99,8 @@ hidden byte i;
 inline reserve(t, c)
 {
     if
-    :: txn[t].has_committed || t == 0 && c == LOCK && lock != HELD ->
+    :: txn[t].has_committed || t == 0 && c == LOCK && lock != HELD ||
+       t == 0 && voting_is_over && !IS(late_vote_counts) ->
         txn[t].share[c] = ABORTED
     :: else -> txn[t].share[c] = RESERVED; txn[t].read[c] = value[c]
     fi
@@ -126,7 +131,7 @@ inline abort(t)
         txn[t].share[i] = (txn[t].share[i] == RESERVED -> ABORTED : txn[t].share[i]);
         txn[t].read[i] = 0
     }
-    skip
+    voting_is_over = voting_is_over && t != 0
 }
 
 #define SHARE_STEPS(t, c)                                                                      \
@@ -172,12 +177,18 @@ end:
     od
 }
 
-/* The holder's session ends whatever is reserved. */
+/* The holder's session ends whatever is reserved.  A release also tells its client that the holding
+ * is over.  A reservation of an earlier attempt (ABORTED) could only delay it. */
 active proctype holders()
 {
 end:
     do
     :: d_step { lock == HELD -> lock = FREE }
+    :: d_step { lock == HELD && txn[0].share[LOCK] == RESERVED -> voting_is_over = true }
+    :: d_step { lock == HELD &&
+                (txn[0].share[LOCK] != RESERVED || voting_is_over || IS(released_while_voting)) ->
+                lock = FREE;
+                end_is_known = true }
     :: d_step { lock == FREE && (!IS_RESERVED(LOCK) || IS(reserved_lock_granted)) ->
                 lock = GRANTED;
                 end_is_known = true }

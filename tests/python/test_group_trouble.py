@@ -9,7 +9,9 @@ import contextlib
 from typing import Any, Iterator
 
 import pytest
+from conftest import become_user
 from harness import twophase
+from harness.cell import PREVIOUS
 from harness.group import Group
 from harness.tap import wait_for
 
@@ -18,6 +20,7 @@ import lockd.aio
 from lockd._native import ffi, lib
 
 WAIT = 30
+OLDER_LEVEL = 9
 RESERVED = "west/balance"
 CAUSE = "has reserved the name"
 
@@ -126,14 +129,39 @@ def test_other_threads_pass_a_transaction_that_waits_for_a_cell(group: Group, th
         assert not concurrent.futures.wait(waiting, WAIT).not_done
 
 
-def test_a_release_that_the_cell_refuses_is_reported_and_completed(group: Group) -> None:
-    with lockd.connect(group["west"].endpoints, timeout=2) as cell:
-        held = cell.lock(RESERVED, timeout=WAIT).acquire()
+def test_a_reserved_lock_is_released_and_granted_after_the_decision(group: Group, threads: Any
+                                                                    ) -> None:
+    def count(what: str) -> int:
+        return twophase.count(group["west"], what)
+
+    with lockd.connect(group["west"].endpoints, timeout=WAIT) as cell, \
+            lockd.connect(group["west"].endpoints, timeout=WAIT) as other:
+        held = cell.lock(RESERVED).acquire()
+        waiter = threads.submit(other.lock(RESERVED).acquire)
+        wait_for("the waiter", lambda: count("locks_waiting"))
         with reservation(group):
-            with pytest.raises(lockd.Unavailable, match=f"not released yet.*{CAUSE}"):
-                held.release()
-            cell.put("west/other", "", timeout=10)
-        wait_for("the release", lambda: not cell.valid(held.sequencer, timeout=WAIT))
+            held.release()
+            assert (count("locks_held"), count("locks_waiting"), count("reservations")) == (0, 1, 1)
+            with pytest.raises(lockd.Unavailable, match=CAUSE):
+                cell.valid(held.sequencer, timeout=1)
+        waiter.result(WAIT).release()
+
+
+def test_a_release_that_an_older_cell_refuses_is_reported_and_completed(request: Any) -> None:
+    with Group("east", "west") as group:
+        group["west"].start(binary=PREVIOUS.with_name("lockd-before-ephemeral"))
+        wait_for("the level", lambda: group["west"].master().status()["level"] == OLDER_LEVEL)
+        group.form()
+        twophase.open_accounts(group)
+        group.ctl("group", "pin", "west", "west")
+        become_user(group.root, request)
+        with lockd.connect(group["west"].endpoints, timeout=4) as cell:
+            held = cell.lock(RESERVED, timeout=WAIT).acquire()
+            with reservation(group):
+                with pytest.raises(lockd.Unavailable, match=f"not released yet.*{CAUSE}"):
+                    held.release()
+                cell.put("west/other", "", timeout=10)
+            wait_for("the release", lambda: not cell.valid(held.sequencer, timeout=WAIT))
 
 
 def test_a_cancelled_write_does_not_follow_the_release_of_its_lock(group: Group) -> None:

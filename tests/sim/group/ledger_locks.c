@@ -44,6 +44,10 @@ static void end_holding(const struct applied *a, const struct node *n, struct ho
     world_trace(w->outer, WORLD_ITSELF, "ledger", "%s  p%u %s token %" PRIu64, n->path,
                 h->process, failed ? "loses" : "releases", h->token);
     h->until_us = w->now_us;
+    if (!restored && a->command->type == LEASE_CMD_RELEASE) {
+        sometimes_if(shares_reserve(a->cell->group, n), release_passes_twophase);
+        shares_released(a->cell->group, n);
+    }
     if (!failed || restored) {
         return;
     }

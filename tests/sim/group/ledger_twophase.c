@@ -31,6 +31,7 @@ struct share {
     bool live, lost;
     bool due; /* The decision to commit names this share, so it must be executed. */
     bool seen;
+    bool late; /* It was reserved after a release of one of the transaction's locks. */
 };
 
 struct cross_txn {
@@ -42,6 +43,7 @@ struct cross_txn {
     const struct cell *coordinator; /* NULL until the transaction is committed. */
     uint64_t decided_us, decided_slot;
     bool decision_lost; /* The decision was lost with the coordinator. */
+    bool released;      /* A client has released a lock whose name the transaction reserves. */
 };
 
 struct twophase {
@@ -129,7 +131,8 @@ static struct share *add_share(const struct applied *a, const struct lease_reser
                             .cell_id = c->id,
                             .number = r->number,
                             .since_us = g->world.now_us,
-                            .live = true};
+                            .live = true,
+                            .late = s->released};
     s->shares = all->live = share;
     s->txn = s->txn != NULL ? s->txn : txn_of_body(g, r->share);
     add_names(share, r->share);
@@ -234,15 +237,34 @@ static void end_shares(const struct cell *c, const struct applied *a)
     }
 }
 
-bool shares_reserve(const struct group *g, const struct node *n)
+static bool has_node(const struct share *share, const struct node *n)
+{
+    bool found = false;
+    for (uint32_t i = 0; i < share->nodes_count; i++) {
+        found |= share->nodes[i] == n;
+    }
+    return found;
+}
+
+bool shares_reserve_since(const struct group *g, const struct node *n, uint64_t since_us)
 {
     bool found = false;
     for (const struct share *s = g->ledger->twophase->live; s != NULL; s = s->next_live) {
-        for (uint32_t i = 0; i < s->nodes_count; i++) {
-            found |= s->nodes[i] == n;
-        }
+        found |= s->since_us >= since_us && has_node(s, n);
     }
     return found;
+}
+
+bool shares_reserve(const struct group *g, const struct node *n)
+{
+    return shares_reserve_since(g, n, /* since_us= */ 0);
+}
+
+void shares_released(const struct group *g, const struct node *n)
+{
+    for (const struct share *s = g->ledger->twophase->live; s != NULL; s = s->next_live) {
+        s->cross_txn->released |= has_node(s, n);
+    }
 }
 
 /* --------------------------------------------------------------- decisions */
@@ -286,6 +308,9 @@ static void commit(const struct applied *a, struct cross_txn *s, struct bytes re
         const struct twophase_participant coordinator = {a->cell->id, a->step->reservation};
         struct share *share =
             share_of(g, s, i < kept.count ? kept.participants[i] : coordinator);
+        if (share->late) {
+            fail_twophase(g, s, "atomic", "is committed with a vote that followed a release");
+        }
         share->due = true;
         due_tops |= share->tops;
     }

@@ -13,6 +13,8 @@ enum {
     POLL_US = 100000,
     /* A transaction ahead of the call may wait 2 s for its votes before it stalls. */
     UNOBSTRUCTED_US_MAX = 3500000,
+    /* A reservation of a lock's own name delays its release until the voting is over. */
+    VOTING_US = 3000000,
     RECENT_OPS = 400,
     THREADS_ONE_IN = 2,
     INTERRUPTED_ONE_IN = 4,
@@ -57,7 +59,12 @@ static bool is_reserved(const struct lease_state *state, const struct node *n)
 static bool is_obstructed(const struct group *g, const struct op *op)
 {
     const struct lease_state *state = g->cells[op->node->top->cell].state;
-    bool found = op->node->top->paused_us != 0 || is_reserved(state, op->node) ||
+    const uint64_t now_us = g->world.now_us;
+    const bool waits =
+        strcmp(op->what, "release") == 0
+            ? shares_reserve_since(g, op->node, now_us > VOTING_US ? now_us - VOTING_US : 0)
+            : is_reserved(state, op->node);
+    bool found = op->node->top->paused_us != 0 || waits ||
                  (op->guard != NULL && is_reserved(state, op->guard));
     for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
         found |= c->report.seal != 0;

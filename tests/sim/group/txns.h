@@ -161,6 +161,11 @@ void shares_cell_restored(const struct cell *c);
 
 /* Returns whether any cell currently has a reservation that names this node. */
 bool shares_reserve(const struct group *g, const struct node *n);
+bool shares_reserve_since(const struct group *g, const struct node *n, uint64_t since_us);
+
+/* Call when a RELEASE ends a holding.  A transaction that has reserved the node may then commit
+ * only with the shares that it has reserved so far. */
+void shares_released(const struct group *g, const struct node *n);
 
 /* Returns a text if any cell still has a reservation or a decision, otherwise NULL. */
 const char *shares_left(struct group *g);
