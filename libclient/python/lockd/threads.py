@@ -57,9 +57,9 @@ def log_line(news: Any) -> Callable[[], None]:
 class Calls:
     """Calls that were begun together.  They continue if a wait for them is interrupted."""
 
-    def __init__(self, begins: Sequence[Begin]) -> None:
+    def __init__(self, begins: Sequence[Begin], inbox: Optional[Inbox] = None) -> None:
         self.waiting = 0
-        self._inbox = Inbox()
+        self._inbox = Inbox() if inbox is None else inbox
         self._answers: List[Any] = []
         for tag, begin in enumerate(begins):
             note = self._inbox.note(tag)
@@ -86,12 +86,15 @@ class Calls:
                 break
         return self._answers
 
-    def wait_or_give_up(self) -> List[Any]:
-        """Like wait().  After an interruption, the thread's next calls won't overtake these."""
+    @classmethod
+    def run(cls, begins: Sequence[Begin]) -> List[Any]:
+        """Begins calls and waits.  After an interruption, the thread's next calls won't overtake
+        these."""
+        inbox = Inbox()
         try:
-            return self.wait()
+            return cls(begins, inbox).wait()
         except BaseException:
-            lib.inbox_abandon(self._inbox.pointer)
+            lib.inbox_abandon(inbox.pointer)
             raise
 
     def abandon(self) -> None:
@@ -243,9 +246,9 @@ class Link:
             self._session.end_holders()
 
     def _call(self, begins: Sequence[Begin]) -> List[Any]:
-        calls = Calls(begins)
         if not (begins and isinstance(begins[0], Read)):
-            return calls.wait_or_give_up()
+            return Calls.run(begins)
+        calls = Calls(begins)
         try:
             self._reads.add(calls)
             if self.closed:
