@@ -135,8 +135,8 @@ compute_little() {
     named_case "drills: the operators' pages hold on machines with systemd and the packages" \
         env LOCKD_BUILD=build tools/dev/drills.sh build-test/packages
     # These keep one processor busy.
-    for model in paxos lease session cache members removal group_{owner,holder,write,read} \
-        twophase_{commit,isolation,map}; do
+    for model in paxos lease session cache members removal \
+        group_{owner,holder,write,read,acls,cut} twophase_{commit,isolation,map}; do
         named_case "model $model: holds within its bound, and no broken variant does" \
             tools/dev/models.sh "$model"
     done
