@@ -11,8 +11,10 @@ import tarfile
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "released"))
 
+import group_backup_sample
 import group_sample
 import sample
+import wrapper_sample
 from harness.cell import Cell
 from harness.group import Group, look
 from harness.holding import claims
@@ -216,6 +218,27 @@ def check_group_backups(archive):
             compare(old, report, name)
             assert group.answer(cell, "stays") == "paused"
 
+
+def check_backup_of_group(archive):
+    with Group(*group_sample.CELLS, **AS_LOCAL) as group, tarfile.open(archive) as packed:
+        packed.extractall(group.root.folder)
+        backup = group.root.folder / "backup"
+        assert "2 cells" in group.ctl("backup", "--group", "--verify", backup)
+        for (name, cell), cash in zip(group.cells.items(), (b"40", b"60")):
+            cell.replicas[0].write_config()
+            command(cell.replicas[0], "restore", backup / f"{name}.backup")
+            cell.replicas[0].start()
+            cell.master()
+            group.ctl("backup", cell.folder / "again", endpoints=cell.endpoints)
+            nodes = dict(wrapper_sample.query(
+                cell.folder / "again", "SELECT path, CAST(content AS BLOB) FROM nodes"))
+            assert nodes[f"{name}/cash"] == cash, nodes
+            assert b"127." not in nodes[".group"], nodes
+
+
+for _path in sorted(group_backup_sample.FOLDER.glob("*.tar.xz")):
+    case(f"group backup of release {_path.name.removesuffix('.tar.xz')}: it can be restored")(
+        lambda archive=_path: check_backup_of_group(archive))
 
 for _path in sorted(group_sample.FOLDER.glob("*.tar.xz")):
     _release = _path.name.removesuffix(".tar.xz")
