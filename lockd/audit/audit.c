@@ -47,6 +47,7 @@ struct request {
     /* As in struct audit_entry. */
     uint64_t session, token, if_generation, if_instance;
     uint8_t method, mode, scope;
+    bool ignored; /* It gets no line, and none is missing. */
     uint16_t principal_size, name_size, details_size; /* The first one with its NUL. */
     uint32_t elements_size;
     char text[]; /* These three, then the conditions and operations of a transaction. */
@@ -362,7 +363,7 @@ void audit_disconnected(struct audit *a, uint64_t client)
     }
     while (!list_empty(&c->requests)) {
         struct request *r = LIST_ELEMENT(c->requests.next, struct request, of_client);
-        if (operation_is(r->method, OP_IS_COMMAND | OP_IS_ADMIN)) {
+        if (!r->ignored && operation_is(r->method, OP_IS_COMMAND | OP_IS_ADMIN)) {
             struct audit_entry entry = entry_of(r);
             entry.result = "disconnected";
             if (r->method == OP_NODE_TXN) {
@@ -387,10 +388,11 @@ static char *append(char *at, const char *data, size_t size)
     return at + size;
 }
 
-/* Remembers the request until its reply.  `watch` NULL: it sets none.  Without memory, the
- * reply counts as dropped. */
-static void remember(struct audit *a, struct audited_client *c, uint64_t tag, const char *principal,
-                     const struct wire_request *request, const struct wire_watch *watch)
+/* Remembers the request until its reply.  `watch` NULL: it sets none.  Without memory, returns
+ * NULL, and the reply counts as dropped. */
+static struct request *remember(struct audit *a, struct audited_client *c, uint64_t tag,
+                                const char *principal, const struct wire_request *request,
+                                const struct wire_watch *watch)
 {
     const bool has_mode =
         request->method == OP_LOCK_ACQUIRE || request->method == OP_LOCK_CHECK;
@@ -401,7 +403,7 @@ static void remember(struct audit *a, struct audited_client *c, uint64_t tag, co
         sizeof(struct request) + principal_size + name_size + a->details.size + a->elements.size;
     struct request *r = a->outstanding + size > AUDIT_OUTSTANDING_MAX ? NULL : malloc(size);
     if (r == NULL) {
-        return;
+        return NULL;
     }
     *r = (struct request){
         .client = c,
@@ -424,10 +426,11 @@ static void remember(struct audit *a, struct audited_client *c, uint64_t tag, co
     append(end, a->elements.data, a->elements.size);
     if (!add_to(&a->requests, &r->link, hash_request)) {
         free(r);
-        return;
+        return NULL;
     }
     list_push_back(&c->requests, &r->of_client);
     a->outstanding += size;
+    return r;
 }
 
 void audit_request(struct audit *a, uint64_t client, uint64_t tag, const char *principal,
@@ -454,6 +457,20 @@ void audit_request(struct audit *a, uint64_t client, uint64_t tag, const char *p
     }
     for (uint32_t i = request->watches_count; i-- > 0;) { /* The last one is found first. */
         remember(a, c, tag, principal, request, &request->watches[i]);
+    }
+}
+
+void audit_ignore(struct audit *a, uint64_t client, uint64_t tag,
+                  const struct wire_request *request)
+{
+    struct audited_client *c = a == NULL ? NULL : find_client(a, client);
+    if (c == NULL) {
+        return;
+    }
+    a->details.size = a->elements.size = 0;
+    struct request *r = remember(a, c, tag, /* principal= */ "", request, /* watch= */ NULL);
+    if (r != NULL) {
+        r->ignored = true;
     }
 }
 
@@ -499,7 +516,7 @@ void audit_reply(struct audit *a, uint64_t client, uint64_t tag, const struct wi
         is_logged(a, reply->method, reply->error) && (!is_piece || begins_backup(c, reply));
     a->dropped += logged && r == NULL;
     while (r != NULL) {
-        if (logged) {
+        if (logged && !r->ignored) {
             struct audit_entry entry = entry_of(r);
             add_result(&entry, reply);
             if (r->method == OP_NODE_TXN) {

@@ -64,6 +64,10 @@ void audit_disconnected(struct audit *a, uint64_t client);
  * request is executed. */
 void audit_request(struct audit *a, uint64_t client, uint64_t tag, const char *principal,
                    const struct wire_request *request);
+/* Replaces audit_request() for a request that must get no line.  A reply to a request that was
+ * passed to neither function counts as a dropped line. */
+void audit_ignore(struct audit *a, uint64_t client, uint64_t tag,
+                  const struct wire_request *request);
 void audit_reply(struct audit *a, uint64_t client, uint64_t tag,
                  const struct wire_reply *reply);
 

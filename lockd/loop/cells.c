@@ -237,6 +237,8 @@ bool loop_take_from_replica(struct loop *l, uint64_t now_ms, uint64_t client, ui
     }
     if (request->method == OP_GROUP_ORDER) {
         audit_request(l->audit, client, tag, name, request);
+    } else {
+        audit_ignore(l->audit, client, tag, request);
     }
     struct service_request decoded;
     gateway_request(l->gateway, request, client, tag, LEASE_ROOT, &decoded);

@@ -67,8 +67,10 @@ def members(group: Group) -> dict[str, str]:
 @case("masters finish a change of the map and a move after lockctl was killed", seconds=120)
 def _() -> None:
     with Group("east", "west") as group:
-        group.form()
         east, west = group.cells.values()
+        west.replicas[0].write_config(
+            audit={"file": str(west.replicas[0].audit_path), "reads": True})
+        group.form()
         group.ctl("put", "web", "80")
         group.ctl("group", "pin", "web", "east")
         interrupt(group, lambda r: r["east"].sealed, "pin", "db", "west")
@@ -85,6 +87,7 @@ def _() -> None:
         methods = {line["method"] for line in lines
                    if line.get("principal", "").startswith("lockd://")}
         assert "group.order" in methods and "group.query" not in methods, methods
+        assert not [line for line in lines if "dropped" in line]
 
 
 @case("a cell that dies while joining is left out, and is a plain cell when it returns",
