@@ -190,6 +190,12 @@ static void add_replaced(struct health *h, const struct health_cell *cell)
 
 static void add_cell(struct judgement *j, struct health_cell *cell)
 {
+    if (cell->is_detached) {
+        health_add(j->h, 0,
+                   "restore all cells of that backup, and name them in one command: lockctl group "
+                   "add ENDPOINTS...");
+        return;
+    }
     /* The cell may be electing a master, or the other masters may be about to miss it. */
     const bool unsure = cell->state == HEALTH_CELL_DOWN
                             ? cell->status != NULL
@@ -266,6 +272,9 @@ bool health_cell_has_master(const struct health_cell *cell)
 
 const char *health_cell_summary(const struct health_cell *cell)
 {
+    if (cell->is_detached) {
+        return "the map is from a group backup, and has no address for this cell";
+    }
     if (cell->state == HEALTH_CELL_REPLACED) {
         return "a different cell answers at its endpoints, so its names are unavailable";
     }

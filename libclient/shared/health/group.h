@@ -39,6 +39,7 @@ struct health_cell {
     const char *name;
     const char *id; /* As in cell.status. */
     bool is_listed; /* By the map.  The others were found at the client's endpoints. */
+    bool is_detached; /* The client has no address for it, because the map is from a backup. */
     /* The master's status or, if none has answered, another replica's; NULL: none answered. */
     const struct wire_status *status;
     bool refused; /* A replica runs, but it and the client don't accept each other. */

@@ -167,8 +167,11 @@ def _() -> None:
             assert "/dev/null/backup-" in ok(copy.root.admin("get", ".group"))
             for account in ACCOUNTS[:3]:
                 assert copy.root.admin("--timeout", "1s", "get", account).returncode != 0
-            for command in (("ls",), ("group", "show"), ("health",), ("group", "move")):
+            for command in (("ls",), ("health",), ("group", "move")):
                 copy.root.admin("--timeout", "1s", *command)
+            for command in (("group", "show"), ("health", "--group")):
+                advice = copy.root.admin(*command).stdout.decode()
+                assert "name them in one command" in advice and "--lost" not in advice, advice
             ok(copy.root.admin("group", "add", *(cell.endpoints for cell in copy.cells.values()),
                                timeout=150))
             assert [(name, int(copy.ctl("get", name))) for name in ACCOUNTS] == \

@@ -4,6 +4,7 @@
  */
 #include "tools/lockctl/client/survey.h"
 
+#include "lease/api/group_backup.h"
 #include "lease/api/group_order.h"
 #include "paxos/base/min_max.h"
 #include "tools/lockctl/os/clock.h"
@@ -326,6 +327,7 @@ static void add_cell(struct survey *s, struct survey_sample *sample, const struc
     *p->judged = (struct health_cell){.name = p->answer->name,
                                       .id = p->answer->id,
                                       .is_listed = i < s->map.cells_count,
+                                      .is_detached = group_endpoints_detached(endpoints),
                                       .own = &p->answer->own,
                                       .doubts = p->doubts};
 }

@@ -5,6 +5,7 @@
  */
 #include "tools/lockctl/commands/group/internal.h"
 
+#include "lease/api/group_backup.h"
 #include "tools/lockctl/output/json_members.h"
 
 #include <inttypes.h>
@@ -22,7 +23,7 @@ struct row {
     const struct group_cell *entry; /* The cell's entry in the shard map. */
     const struct mover_cell *cell;
     enum state state;
-    const char *trouble; /* In the state UNKNOWN: why the cell refused this client's connection. */
+    const char *trouble; /* Why the cell refused this client's connection, or NULL. */
     bool other_acls;
     /* The cell's status, which only show_group() requests; all zero if unknown. */
     struct remote_facts facts;
@@ -69,6 +70,9 @@ static void add_row(struct group_view *v, const struct mover *m, const struct gr
     row->entry = entry;
     row->cell = mover_cell(m, entry->id);
     row->state = state_of(row->cell);
+    if (row->state == DOWN && group_endpoints_detached(entry->endpoints)) {
+        row->state = UNKNOWN; /* The cell couldn't be asked. */
+    }
     row->other_acls = serves(row) && serves(v->rows) &&
                       row->cell->report.acls_digest != v->rows->cell->report.acls_digest;
     v->changing = v->changing || row->state == SEALED || row->state == JOINING;
@@ -164,7 +168,7 @@ static void advise_on_cell(const struct group_view *v, const struct row *row)
 {
     const struct bytes name = row->entry->name, endpoints = row->entry->endpoints;
     const struct group_report *report = &row->cell->report;
-    if (row->state == UNKNOWN) {
+    if (row->trouble != NULL) {
         advise(v, "%.*s may be up, but refuses this client: %s", SHOWN(name),
                row->trouble);
     } else if (row->state == DOWN || row->state == REPLACED) {
@@ -199,6 +203,11 @@ static void advise_on_cell(const struct group_view *v, const struct row *row)
 
 static void advise_on_group(const struct group_view *v)
 {
+    if (group_map_detached(v->map)) {
+        advise(v, "the map is from a group backup, and has no addresses; restore all cells of that "
+                  "backup, and name them in one command: lockctl group add ENDPOINTS...");
+        return;
+    }
     for (uint32_t i = 0; i < v->count; i++) {
         advise_on_cell(v, &v->rows[i]);
     }
