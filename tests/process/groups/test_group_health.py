@@ -4,9 +4,11 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import json
 import struct
 import threading
+from collections.abc import Iterator
 from typing import Any
 
 from harness import twophase
@@ -48,6 +50,27 @@ def order(cell: Cell, step: int, peer: int = 0, amount: int = 0, name: bytes = b
         encoded = (struct.pack(">BB6QB", 1, step, look(client).cell, peer, 1, amount, 0, 1, 0)
                    + struct.pack(">I", len(name)) + name + struct.pack(">I", len(data)) + data)
         client.call("group.order", content_base64=base64.b64encode(encoded).decode())
+
+
+@contextlib.contextmanager
+def frozen(cell: Cell, peer: int, name: str) -> Iterator[None]:
+    """Acts as a mover that is alive, but makes no progress.  The master would withdraw the move of
+    a silent one."""
+    stopped, threads = threading.Event(), Threads()
+
+    def announce_again() -> None:
+        while not stopped.wait(0.5):
+            order(cell, ANNOUNCE, peer=peer, name=name.encode())
+
+    order(cell, ANNOUNCE, peer=peer, name=name.encode())
+    order(cell, FREEZE, peer=peer, amount=60000, name=name.encode())
+    threads.start(announce_again)
+    try:
+        yield
+    finally:
+        stopped.set()
+        threads.join()
+    order(cell, WITHDRAW)
 
 
 @case("a dead, hanging, restored or replaced cell fails the group, but not plain health",
@@ -109,22 +132,20 @@ def _() -> None:
         with administrator(east) as client:
             east_id, epoch = look(client)[:2]
             text = client.read("node.get", name="/ls/local/.group")["content"]
-        order(west, ANNOUNCE, peer=east_id, name=name.encode())
-        order(west, FREEZE, peer=east_id, amount=60000, name=name.encode())
         order(east, SEAL, amount=epoch,
               data=text.replace(f"epoch {epoch}", f"epoch {epoch + 1}").encode())
         with administrator(east) as client:
             client.call("node.put", name="/ls/local/acl/new", content="bob")
-        wait_for_verdict(group, WEAK, "access lists differ", "map is being changed",
-                         'to the cell east is unfinished, and has been in the phase "frozen"',
-                         principal=ADMIN)
-        assert "is unfinished" in ok(west.lockctl("health"))
-        assert "\nmove       frozen for " in ok(west.lockctl("status"))
-        assert metrics(west.master())["lockd_group_move_oldest_seconds"] >= 5
-        page = group.ctl("--timeout", "2s", "top", "--once")
-        assert " s  frozen" in page and "west: the cell west can't use" in page, page
+        with frozen(west, east_id, name):
+            wait_for_verdict(group, WEAK, "access lists differ", "map is being changed",
+                             'to the cell east is unfinished, and has been in the phase "frozen"',
+                             principal=ADMIN)
+            assert "is unfinished" in ok(west.lockctl("health"))
+            assert "\nmove       frozen for " in ok(west.lockctl("status"))
+            assert metrics(west.master())["lockd_group_move_oldest_seconds"] >= 5
+            page = group.ctl("--timeout", "2s", "top", "--once")
+            assert " s  frozen" in page and "west: the cell west can't use" in page, page
 
-        order(west, WITHDRAW)
         group.ctl("group", "move")
         text = wait_for_verdict(group, WEAK, principal=ADMIN)
         assert not any(word in text for word in ("differ", "being changed", "unfinished")), text
