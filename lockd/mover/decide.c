@@ -138,7 +138,8 @@ void mover_handle_absent(struct mover *m, struct peer *peer)
     const struct mover_cell *cell = &peer->cell;
     assert(cell->presence != MOVER_PRESENT && cell->presence != MOVER_UNASKED);
     if (cell->presence == MOVER_SILENT && m->goal.kind == MOVER_FINISH) {
-        mover_end(m, MOVER_UNREACHABLE, "the cell %.*s doesn't answer", SHOWN(cell->name));
+        mover_end(m, MOVER_UNREACHABLE, "the cell %.*s doesn't answer, or refuses this master",
+                  SHOWN(cell->name));
     } else if (group_endpoints_detached(cell->endpoints)) {
         mover_end(m, MOVER_REFUSED,
                   "the cell %.*s of the group backup is missing; restore it too, and name all "

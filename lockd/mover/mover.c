@@ -147,7 +147,8 @@ static void handle_no_answer(struct mover *m)
             mover_wait(m, (uint64_t)REPEAT_MS << (doublings - 1), send_again);
         }
     } else if (m->goal.kind == MOVER_FINISH) {
-        mover_end(m, MOVER_UNREACHABLE, "the cell %.*s doesn't answer", SHOWN(cell->name));
+        mover_end(m, MOVER_UNREACHABLE, "the cell %.*s doesn't answer, or refuses this master",
+                  SHOWN(cell->name));
     } else if (cell->name.size == 0) {
         mover_end(m, MOVER_UNREACHABLE, "no master answers at %.*s", SHOWN(cell->endpoints));
     } else {
