@@ -503,6 +503,10 @@ tests:
   - name: the maps of two groups
     interval: 1m
     input_series:
+      - series: up{job="lockd-any"}
+        values: 1+0x30
+      - series: lockd_master{job="lockd-any"}
+        values: 1+0x30
       # The map changes after 5 minutes.  One follower misses that, and one cell takes 2 minutes.
       - series: lockd_master{job="lockd-current", instance="1"}
         values: 1+0x30
@@ -548,6 +552,10 @@ tests:
   - name: links and moves
     interval: 1m
     input_series:
+      - series: up{job="lockd-any"}
+        values: 1+0x30
+      - series: lockd_master{job="lockd-any"}
+        values: 1+0x30
       # A link stays down across a failover after 8 minutes.  Another is down for 3 minutes.
       - series: lockd_group_link_up{job="lockd-cut-off", instance="1", other_cell="west"}
         values: 0+0x7 stale

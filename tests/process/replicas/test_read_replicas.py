@@ -121,7 +121,7 @@ def _() -> None:
 @case("a cell with an older build refuses a read replica")
 def _() -> None:
     with Cell(1, plain=True) as cell:
-        master = cell.start(binary=PREVIOUS)
+        master = cell.start(binary=PREVIOUS.with_name("lockd-before-ephemeral"))
         address = cell.new_replica(2).peer
         assert "format level 11" in ctl(cell, "member", "add", "--read-replica", 2, address,
                                         status=65)
