@@ -39,8 +39,10 @@ static uint8_t *extend(struct acl_buffer *b, size_t size)
         const size_t capacity = 2 * (b->size + size);
         uint8_t *data = realloc(b->data, capacity);
         b->failed = data == NULL;
-        b->data = data != NULL ? data : b->data;
-        b->capacity = data != NULL ? capacity : b->capacity;
+        if (data != NULL) {
+            b->data = data;
+            b->capacity = capacity;
+        }
     }
     if (b->failed) {
         return NULL;
