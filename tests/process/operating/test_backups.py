@@ -139,7 +139,7 @@ def _():
         for sample in sorted((ROOT / "tests" / "released").glob("**/*.tar.xz")):
             with tarfile.open(sample) as archive:
                 for member in archive:
-                    if member.name.rpartition("/")[2] in ("backup", "wrapper", "plain"):
+                    if member.isfile() and member.name.endswith(("backup", "wrapper", "plain")):
                         paths.append(cell.folder / f"{sample.name}-{len(paths)}")
                         paths[-1].write_bytes(archive.extractfile(member).read())
         assert len(ok(verify(*paths)).splitlines()) == len(paths) > 10
