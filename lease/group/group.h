@@ -129,6 +129,7 @@ struct lease_group_pending {
     uint32_t freeze_ms;
     uint32_t frozen_pieces; /* The size of the frozen directory's payload; 0 if there is none. */
     bool announced;     /* Migrations have been announced to clients, and are still pending. */
+    bool migrating;     /* A migration from or to this cell is announced or under way. */
 };
 
 struct lease_group_pending lease_group_pending(const struct lease_state *l);

@@ -64,6 +64,8 @@ struct lease_group_pending lease_group_pending(const struct lease_state *l)
         .freeze_ms = g->freeze_ms,
         .frozen_pieces = g->outgoing.phase == GROUP_PENDING ? g->outgoing.pieces : 0,
         .announced = g->announced_count > 0,
+        .migrating = g->announced_count > 0 || g->outgoing.phase != GROUP_IDLE ||
+                     g->incoming.phase != GROUP_IDLE,
     };
 }
 

@@ -614,6 +614,9 @@ bool entry_apply(struct service *s, const struct paxos_entry *entry)
         .self_made = paxos_is_masters_own(value->kind),
         .commands = value->data,
     };
+    if (s->in_group && s->config.expect_stall != NULL && lease_group_pending(s->state).migrating) {
+        s->config.expect_stall();
+    }
     if (!lease_apply_entry(s->state, &applied, on_applied, &applying)) {
         return false;
     }

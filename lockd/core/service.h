@@ -76,6 +76,10 @@ struct service_config {
     void (*observe)(void *context, const struct paxos_entry *entry, bool in_force,
                     uint64_t digest);
     void *observe_context;
+
+    /* Called before each entry that may migrate a directory, and so take minutes to apply.  It must
+     * not influence the service, and may be NULL. */
+    void (*expect_stall)(void);
 };
 
 struct service;

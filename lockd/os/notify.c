@@ -14,6 +14,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+static bool is_extended; /* The last message came from notify_expect_stall(). */
+
 bool notify_wanted(void)
 {
     const char *path = getenv("NOTIFY_SOCKET");
@@ -67,6 +69,7 @@ bool notify_send(const char *message)
         return true;
     }
     if (try_to_send(message)) {
+        is_extended = false;
         return true;
     }
     if (errno != EAGAIN && !reported) {
@@ -91,6 +94,13 @@ uint64_t notify_watchdog_ms(void)
         return 0;
     }
     return strtoull(period, NULL, 10) / 1000;
+}
+
+void notify_expect_stall(void)
+{
+    if (!is_extended && notify_watchdog_ms() > 0) {
+        is_extended = notify_send("WATCHDOG_USEC=3600000000\nWATCHDOG=1");
+    }
 }
 
 uint64_t notify_interval_ms(uint64_t watchdog_ms)

@@ -21,6 +21,10 @@ bool notify_send(const char *message);
 /* The manager ends this process if it receives no WATCHDOG=1 for this time.  0: it doesn't. */
 uint64_t notify_watchdog_ms(void);
 
+/* Extends the watchdog's period to an hour, until the next notify_send().  Call it before work that
+ * a restart would only repeat. */
+void notify_expect_stall(void);
+
 /* How often to look for something to report, with this period of the watchdog. */
 uint64_t notify_interval_ms(uint64_t watchdog_ms);
 

@@ -11,6 +11,7 @@ import time
 from collections.abc import Iterator
 
 from harness.cell import FIRM, Cell, Replica
+from harness.group import Group
 from harness.tap import PATIENCE, case, main, wait_for
 
 FINAL = 78
@@ -35,7 +36,7 @@ class Manager:
         status = wanted.pop("STATUS", "")
         while True:
             message = self.next()
-            if wanted.items() <= message.items() and status in message["STATUS"]:
+            if wanted.items() <= message.items() and status in message.get("STATUS", ""):
                 return message
 
     def under(self, *variables: str) -> tuple[str, ...]:
@@ -109,6 +110,23 @@ def _() -> None:
         reader.socket.settimeout(20 * PATIENCE)
         cell.replicas[0].resume()
         reader.wait(WATCHDOG="1")
+
+
+@case("the watchdog is extended in both cells of a move, which may stall them, and then restored")
+def _() -> None:
+    with Group("east", "west") as group:
+        group.form()
+        group.ctl("put", "web", "80")
+        cell = group["west"]
+        for _ in ("to one cell", "and back"):
+            with manager(cell) as reader:
+                cell.replicas[0].kill()
+                notified(cell.replicas[0], reader, "WATCHDOG_USEC=20000000")
+                reader.wait(READY="1", WATCHDOG_USEC="20000000")
+                group.ctl("group", "move", "web", group.other("web").name)
+                wait_for("the longer period",
+                         lambda r=reader: r.next().get("WATCHDOG_USEC") == "3600000000", 20)
+                reader.wait(WATCHDOG_USEC="20000000")
 
 
 @case("the watchdog of another process isn't fed")
