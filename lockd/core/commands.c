@@ -89,12 +89,8 @@ static bool is_missing(const struct service *s, struct bytes path)
 static bool is_elsewhere(const struct service *s, const struct service_request *request,
                          struct bytes path)
 {
-    if (request->op == OP_NODE_TXN) {
-        const struct service_txn *txn = request->txn;
-        const struct service_request *first = txn->then_count > 0 ? txn->then : txn->otherwise;
-        if (!name_path(s, first->name, first->sequential, &path)) {
-            return false;
-        }
+    if (request->op == OP_NODE_TXN && !txn_first_path(s, request->txn, &path)) {
+        return false;
     }
     return !group_serves(s, path);
 }

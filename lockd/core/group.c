@@ -218,17 +218,11 @@ void group_direct_command(struct service *s, const struct lease_command *command
 static bool uses_acl_nodes(const struct service *s, const struct service_request *request,
                            struct bytes path)
 {
-    if (request->op == OP_NODE_TXN) {
-        const struct service_txn *txn = request->txn;
-        const struct service_request *first = txn->then_count > 0 ? txn->then : txn->otherwise;
-        if (!name_path(s, first->name, first->sequential, &path)) {
-            return false;
-        }
-    } else if (!operation_is(request->op, OP_NAMES_NODE) || request->op == OP_LOCK_RELEASE ||
-               request->op == OP_NODE_CLOSE) {
-        return false;
-    }
-    return path.size == 0 || group_is_word(group_top(path), "acl");
+    const bool has_path = request->op == OP_NODE_TXN
+                              ? txn_first_path(s, request->txn, &path)
+                              : operation_is(request->op, OP_NAMES_NODE) &&
+                                    request->op != OP_LOCK_RELEASE && request->op != OP_NODE_CLOSE;
+    return has_path && (path.size == 0 || group_is_word(group_top(path), "acl"));
 }
 
 bool group_redirects_to_root(struct service *s, const struct service_request *request,

@@ -93,6 +93,12 @@ bool name_path(const struct service *s, struct bytes name, bool prefix, struct b
     return true;
 }
 
+bool txn_first_path(const struct service *s, const struct service_txn *txn, struct bytes *ret_path)
+{
+    const struct service_request *first = txn->then_count > 0 ? txn->then : txn->otherwise;
+    return name_path(s, first->name, first->sequential, ret_path);
+}
+
 /* Whether the name is wrong only in its cell, which a newer state may know from a group. */
 static bool is_of_unknown_cell(const struct service *s, struct bytes name)
 {

@@ -39,6 +39,9 @@ struct pending_read {
  * with a slash.  False: the name is invalid, or belongs to another cell. */
 bool name_path(const struct service *s, struct bytes name, bool prefix, struct bytes *ret_path);
 
+/* Like name_path(), for the first operation of a transaction. */
+bool txn_first_path(const struct service *s, const struct service_txn *txn, struct bytes *ret_path);
+
 /* Refuses a request for a name that name_path() has rejected.  If the name's cell is unknown, this
  * may take a confirmation round.  With `quote`, the reply repeats the name. */
 void name_refuse(struct service *s, const struct service_request *request, struct bytes name,
