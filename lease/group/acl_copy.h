@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * acl_copy.h -- the data of the query GROUP_READ_ACLS and of the order GROUP_COPY_ACLS, with which
- * a master makes its cell's ACLs equal to those of the root cell (the first cell in the map).
+ * a master makes its cell's ACLs equal to the ACLs of the root cell (the first cell in the map).
  *
  * A cell's "ACL nodes" are the root directory, of which only the names of its lists count, and
  * acl/ with everything in it.  The query returns them in pages, in depth-first order.  The order

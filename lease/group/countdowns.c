@@ -2,9 +2,9 @@
  *
  * countdowns.c -- lets times to live and lock-delays continue in a migration's destination cell.
  *
- * The replicated state doesn't know how much of a lock-delay has passed, and knows that of a time
- * to live only to within many seconds.  So the stored payload has safe but loose values, and a
- * directory that moved often enough would keep its files and lock-delays forever.
+ * The replicated state doesn't record how long a lock-delay has run, and records the age of a file
+ * only to within many seconds.  So the stored payload has safe but loose values, and a directory
+ * that moved often enough would keep its files and lock-delays forever.
  *
  * The source's master has the exact deadlines in its keeper, and writes them into each piece that
  * it returns for GROUP_READ.  The destination's replicas all get that copy through their log.  Each

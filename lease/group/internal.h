@@ -236,7 +236,7 @@ bool group_is_leaving(const struct lease_state *l);
  * uncommitted migration, this cancels the migration, because the serialised copy is out of date. */
 void group_path_changed(struct lease_state *l, struct bytes path);
 
-/* Call for each event other than those of locks, to track changes of the ACL nodes. */
+/* Tracks changes of the ACL nodes.  Call for each event except lock events. */
 void group_node_changed(struct lease_state *l, struct bytes path);
 void binding_on_session_ended(struct lease_state *l, const struct session *session);
 

@@ -312,7 +312,7 @@ void route_flush(struct route *r, uint64_t now_ms)
     }
     r->unflushed = false;
     driver_apply(&r->driver, r->engine);
-    /* The service can't take an answer within its turn, so a reader leaves that to route_check(). */
+    /* The service can't take an answer within its turn, so route_check() delivers answers. */
     if (r->reader.answered == NULL) {
         take_events(r, now_ms);
     }

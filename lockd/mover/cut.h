@@ -11,9 +11,9 @@
  *     RELEASE   end the holds
  *
  * If no number has changed, each cell was idle from its note to its confirmation.  All notes
- * precede all confirmations, so all cells were idle at one moment, and each snapshot differs from
- * its cell's state at that moment only by operations within that cell.  This needs neither clocks
- * nor holds: a hold that expires or is lost only makes the attempt fail.
+ * precede all confirmations, so all cells were idle simultaneously, and each snapshot differs from
+ * its cell's state at that time only by operations within that cell.  This needs neither clocks nor
+ * holds: a hold that expires or is lost only makes the attempt fail.
  * tests/models/group_cut.pml checks the argument.
  *
  * Like the mover, this code does no I/O.  The caller performs each action of cut_next(), and

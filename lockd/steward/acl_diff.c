@@ -7,7 +7,7 @@
  *
  *     1. deletions    A missing list or credential grants nothing, so rights only shrink.
  *     2. updates      One order changes all nodes that both cells have.
- *     3. creations    Rights only grow, up to those of the new state.
+ *     3. creations    Rights only grow, and never exceed the new state's rights.
  *
  * If the updates alone exceed an order, their files are emptied first, then all names of lists are
  * set, and then the files are written.  A client may be denied in between.  There is one exception

@@ -31,7 +31,7 @@ struct acl_diff_input {
     struct bytes originals, copies; /* The entries of all pages, validated and in order. */
     uint64_t root, epoch;           /* For the head of each order. */
     bool only_deletions;
-    /* Called for each node that differs.  `revision` is that of its copy, or 0 if it has none. */
+    /* Called for each node that differs.  `revision` is the copy's revision; 0: no copy exists. */
     void (*differs)(void *context, struct bytes path, uint64_t revision);
     void *context;
 };

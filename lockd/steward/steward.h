@@ -4,7 +4,7 @@
  * operator nor a client has to:
  *
  *     - It finishes the migrations and map changes of a mover that has stopped.
- *     - It keeps the cell's ACLs equal to those of the root cell.
+ *     - It keeps the cell's ACLs equal to the root cell's ACLs.
  *     - It keeps the cell's endpoints in the map up to date.
  *
  * The steward stores nothing, and uses the same orders as `lockctl group`.  Those are safe however

@@ -130,7 +130,7 @@ static void add_acls(struct judgement *j, struct health_cell *cell)
                         cell->acls_digest != root->acls_digest;
     if (counts(j, &cell->doubts.acls, differ, cell->acls_digest)) {
         health_add(j->h, 0,
-                   "its access lists differ from those of the root cell, %s; to copy them: "
+                   "its access lists differ from the lists of the root cell %s; to copy them: "
                    "lockctl group move",
                    root->name);
     }

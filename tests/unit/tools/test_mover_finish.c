@@ -5,7 +5,7 @@
  */
 #include "tests/unit/tools/mover_stories.h"
 
-/* The goal of the cell's master, if it takes the latest change that it can see for abandoned. */
+/* Returns the goal of the cell's master, which treats the latest visible change as abandoned. */
 static struct mover_goal finishing(struct world *w, unsigned cell)
 {
     struct mover_goal goal = {.kind = MOVER_FINISH,

@@ -426,7 +426,8 @@ struct survey_sample *survey_settle(struct survey *s, uint64_t step_ms, uint64_t
 {
     uint64_t first_ms = 0;
     for (bool is_first = true;; is_first = false) {
-        struct survey_sample *sample = survey_take(s, min_of(deadline_ms, clock_now_ms() + step_ms));
+        const uint64_t until_ms = min_of(deadline_ms, clock_now_ms() + step_ms);
+        struct survey_sample *sample = survey_take(s, until_ms);
         if (sample == NULL) {
             return NULL;
         }

@@ -56,7 +56,7 @@ static json_t *cell_json(const struct health *health, const struct wire_status *
     return object;
 }
 
-/* Returns the master's status or, without a master, that of a replica in a group; or NULL. */
+/* Returns the master's status, or else the status of any replica that is in a group, or NULL. */
 static const struct wire_status *status_in_group(const struct cell_status *s)
 {
     const struct wire_status *status = s->master != NULL ? s->master : survey_first_in_group(s);

@@ -22,7 +22,7 @@
 struct backup_folder {
     const char *path; /* Borrowed. */
     DIR *entries;
-    bool of_group; /* Set it if the backups are those of a group. */
+    bool of_group; /* The folder holds group backups. */
     char file[PATH_MAX]; /* The path for backup_begin(); after backup_folder_name(), the final
                             one. */
 };

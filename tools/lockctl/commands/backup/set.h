@@ -21,7 +21,7 @@ bool set_begin(const char *path);
 /* Returns the path of a cell's file in the unfinished folder. */
 void set_file(const char *cell, char ret_path[PATH_MAX]);
 
-/* Gives the folder its name, which must be in the same parent as that of set_begin(). */
+/* Renames the folder to `path`.  That and the path given to set_begin() must share a parent. */
 bool set_publish(const char *path);
 
 /* Deletes the folder, unless it was published. */
