@@ -13,7 +13,6 @@
 #include "lockd/os/headroom.h"
 #include "lockd/os/large_pages.h"
 #include "lockd/os/memory.h"
-#include "lockd/os/notify.h"
 #include "lockd/os/trace.h"
 
 #include <assert.h>
@@ -268,7 +267,6 @@ static struct service_config service_config_of(const struct config *config,
                                                const struct store_boot *boot, uint64_t seed)
 {
     struct service_config service = {
-        .expect_stall = notify_expect_stall,
         .paxos =
             {
                 .self = config->replica,

@@ -594,6 +594,12 @@ static void on_applied(void *context, const struct lease_at *at,
     }
 }
 
+void service_warn_of_stalls(struct service *s, void (*warn)(void *context), void *context)
+{
+    s->warn_of_stall = warn;
+    s->warn_context = context;
+}
+
 bool entry_apply(struct service *s, const struct paxos_entry *entry)
 {
     const struct paxos_value *value = &entry->value;
@@ -610,8 +616,8 @@ bool entry_apply(struct service *s, const struct paxos_entry *entry)
         .self_made = paxos_is_masters_own(value->kind),
         .commands = value->data,
     };
-    if (s->in_group && s->config.expect_stall != NULL && lease_group_pending(s->state).migrating) {
-        s->config.expect_stall();
+    if (s->in_group && s->warn_of_stall != NULL && lease_group_pending(s->state).migrating) {
+        s->warn_of_stall(s->warn_context);
     }
     if (!lease_apply_entry(s->state, &applied, on_applied, &applying)) {
         return false;

@@ -71,6 +71,9 @@ struct service {
     bool released;           /* In a shutdown: paxos was asked to hand the mastership over. */
     uint64_t release_by_ms;
 
+    void (*warn_of_stall)(void *context); /* See service_warn_of_stalls(). */
+    void *warn_context;
+
     bool awaits_lists;    /* See first_admin.h. */
     uint64_t lists_epoch; /* The epoch in which this replica proposed the first ACLs. */
 

@@ -76,10 +76,6 @@ struct service_config {
     void (*observe)(void *context, const struct paxos_entry *entry, bool in_force,
                     uint64_t digest);
     void *observe_context;
-
-    /* Called before each entry that may migrate a directory, and so take minutes to apply.  It must
-     * not influence the service, and may be NULL. */
-    void (*expect_stall)(void);
 };
 
 struct service;
@@ -89,6 +85,10 @@ struct service;
 struct service *service_new(const struct service_config *config,
                             const struct lease_allocator *allocator);
 void service_free(struct service *s);
+
+/* `warn` is called before each entry that may migrate a directory, and so take minutes to apply.
+ * It must not influence the service, and may be NULL. */
+void service_warn_of_stalls(struct service *s, void (*warn)(void *context), void *context);
 
 /* Restores the service from the store.  Call service_load_row() for each row of the tables,
  * service_loaded(), service_replay() for each log entry above applied_slot up to the chosen

@@ -230,24 +230,33 @@ static bool open_daemon(struct http *h)
     return true;
 }
 
-struct http *http_open(struct ev_loop *loop, const struct config *config,
-                       const struct http_handler *handler, char ret_error[CONFIG_ERROR_MAX])
+/* The caller adds the listener. */
+static struct http *http_new(struct ev_loop *loop, const struct config *config,
+                             const struct http_handler *handler, unsigned open_max)
 {
     struct http *h = calloc(1, sizeof *h);
     if (h == NULL) {
-        snprintf(ret_error, CONFIG_ERROR_MAX, "out of memory");
         return NULL;
     }
-    *h = (struct http){
-        .loop = loop, .config = config, .handler = *handler, .open_max = connections_max()};
+    *h = (struct http){.loop = loop, .config = config, .handler = *handler, .open_max = open_max};
     (void)gethostname(h->machine, sizeof h->machine - 1);
     ev_timer_init(&h->expiry, on_expiry, 0.0, 0.0);
     if (!open_daemon(h)) {
-        snprintf(ret_error, CONFIG_ERROR_MAX, "the HTTP server can't be started");
         http_close(h);
         return NULL;
     }
     h->ready.data = h->expiry.data = h;
+    return h;
+}
+
+struct http *http_open(struct ev_loop *loop, const struct config *config,
+                       const struct http_handler *handler, char ret_error[CONFIG_ERROR_MAX])
+{
+    struct http *h = http_new(loop, config, handler, connections_max());
+    if (h == NULL) {
+        snprintf(ret_error, CONFIG_ERROR_MAX, "the HTTP server can't be started");
+        return NULL;
+    }
     h->listener = listener_open(loop, config->http.listen, on_accepted, h, ret_error);
     if (h->listener == NULL) {
         http_close(h);
@@ -256,8 +265,30 @@ struct http *http_open(struct ev_loop *loop, const struct config *config,
     return h;
 }
 
+struct http *http_share(struct ev_loop *loop, const struct http *first,
+                        const struct http_handler *handler)
+{
+    struct http *h = http_new(loop, first->config, handler, HTTP_CONNECTIONS_MIN);
+    if (h == NULL) {
+        return NULL;
+    }
+    h->listener = listener_share(loop, first->listener, on_accepted, h);
+    if (h->listener == NULL) {
+        http_close(h);
+        return NULL;
+    }
+    return h;
+}
+
+static bool stands_by(const void *context)
+{
+    const struct http *h = context;
+    return h->handler.stands_by != NULL && h->handler.stands_by(h->handler.context);
+}
+
 void http_start(struct http *h)
 {
+    listener_set_busy(h->listener, stands_by);
     ev_io_start(h->loop, &h->ready);
     listener_start(h->listener);
 }

@@ -41,9 +41,12 @@ struct http_answer {
     struct wire_buffer body;
 };
 
+typedef void http_answer_request(void *context, const struct http_request *request,
+                                 struct http_answer *answer);
+
 struct http_handler {
-    void (*answer)(void *context, const struct http_request *request,
-                   struct http_answer *answer);
+    http_answer_request *answer;
+    bool (*stands_by)(const void *context); /* Leave new connections waiting?  May be NULL. */
     void *context;
 };
 
@@ -52,6 +55,12 @@ struct http;
 /* Opens the port of the configuration, which must have one.  NULL: `ret_error` has the reason. */
 struct http *http_open(struct ev_loop *loop, const struct config *config,
                        const struct http_handler *handler, char ret_error[CONFIG_ERROR_MAX]);
+
+/* Opens a second server, with few connections, on the port of `first`.  NULL: out of memory or
+ * descriptors. */
+struct http *http_share(struct ev_loop *loop, const struct http *first,
+                        const struct http_handler *handler);
+
 void http_start(struct http *h);
 void http_address(const struct http *h, char ret_text[ADDRESS_MAX]);
 void http_close(struct http *h); /* Takes NULL. */

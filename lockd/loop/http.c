@@ -145,6 +145,27 @@ static void on_http(void *context, const struct http_request *request,
     }
 }
 
+/* Runs in another thread, so it can't look at the service. */
+static void on_http_while_stalled(void *context, const struct http_request *request,
+                                  struct http_answer *answer)
+{
+    (void)context;
+    const struct probe_check checks[] = {
+        {"loop", strcmp(request->path, "/livez") == 0,
+         "this replica is busy moving a large directory; try again later"}};
+    answer_checks(checks, 1, request->verbose, answer);
+}
+
+void loop_http_expect_stall(struct loop *l)
+{
+    if (l->http != NULL && l->stand_in == NULL) {
+        l->stand_in = stand_in_new(l->ev, l->http, on_http_while_stalled);
+    }
+    if (l->stand_in != NULL) {
+        stand_in_expect_stall(l->stand_in);
+    }
+}
+
 bool loop_open_http(struct loop *l, char ret_error[CONFIG_ERROR_MAX])
 {
     const struct http_handler handler = {.answer = on_http, .context = l};

@@ -28,6 +28,7 @@
 #include "lockd/clients/clients.h"
 #include "lockd/gateway/gateway.h"
 #include "lockd/http/server.h"
+#include "lockd/http/stand_in.h"
 #include "lockd/loop/loop.h"
 #include "lockd/metrics/meter.h"
 #include "lockd/os/certificates.h"
@@ -63,6 +64,7 @@ struct loop {
     struct clients *clients;
     struct peers *peers;
     struct http *http;                           /* NULL: there is no HTTP port. */
+    struct stand_in *stand_in;                   /* NULL: no stall was expected yet. */
     struct audit *audit;                         /* NULL: requests aren't logged. */
     struct port ports[CONFIG_LISTENERS_MAX + 1]; /* The local socket comes last. */
     uint32_t ports_count;
@@ -247,6 +249,8 @@ const char *loop_limits_warning(const struct loop *l, uint32_t at);
 
 /* Opens the HTTP port, if there is to be one. */
 bool loop_open_http(struct loop *l, char ret_error[CONFIG_ERROR_MAX]);
+/* Keeps /livez succeeding during the work that follows. */
+void loop_http_expect_stall(struct loop *l);
 
 void loop_put_page(struct loop *l, const struct http_request *request, struct wire_buffer *out);
 

@@ -9,9 +9,11 @@
 #include "lockd/loop/internal.h"
 
 #include "lockd/os/clock.h"
+#include "lockd/os/notify.h"
 #include "lockd/os/signals.h"
 #include "lockd/os/tls_only.h"
 #include "lockd/os/trace.h"
+#include "lockd/peers/inbound.h"
 #include "paxos/base/min_max.h"
 #include "paxos/describe.h"
 
@@ -512,7 +514,13 @@ static bool open_peers(struct loop *l, const struct booted *booted,
     }
     l->peer_listener =
         listener_open(l->ev, l->config->listen_peer, on_peer_accepted, l, ret_error);
-    return l->peer_listener != NULL;
+    if (l->peer_listener == NULL) {
+        return false;
+    }
+    /* A busy follower may open hundreds of links before it sends on any.  They must not compete for
+     * the port's few places meanwhile. */
+    listener_await_input(l->peer_listener, INBOUND_HELLO_MS / 1000);
+    return true;
 }
 
 static bool open_files(const struct config *config, struct loop_files *files,
@@ -548,6 +556,13 @@ static bool open_signals(struct loop *l, char ret_error[CONFIG_ERROR_MAX])
     return true;
 }
 
+/* A supervisor that took the stall for a hang would end every replica, and again at each replay. */
+static void on_stall_ahead(void *context)
+{
+    notify_expect_stall();
+    loop_http_expect_stall(context);
+}
+
 static bool open_loop(struct loop *l, const struct booted *booted,
                       char ret_error[CONFIG_ERROR_MAX])
 {
@@ -571,6 +586,7 @@ static bool open_loop(struct loop *l, const struct booted *booted,
     }
     loop_watch_certificates(l);
     loop_notify_start(l);
+    service_warn_of_stalls(l->service, on_stall_ahead, l);
     return true;
 }
 
@@ -581,6 +597,8 @@ static bool close_loop(struct loop *l)
     const bool written = l->writer == NULL || writer_stop(l->writer);
     close_ports(l);
     listener_close(l->peer_listener);
+    service_warn_of_stalls(l->service, /* warn= */ NULL, /* context= */ NULL);
+    stand_in_free(l->stand_in);
     http_close(l->http);
     clients_free(l->clients);
     audit_all_disconnected(l->audit);

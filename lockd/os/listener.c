@@ -273,6 +273,13 @@ struct listener *listener_open_local(struct ev_loop *loop, const char *path,
     return l;
 }
 
+struct listener *listener_share(struct ev_loop *loop, const struct listener *first,
+                                listener_accepted *accepted, void *context)
+{
+    const int fd = fcntl(first->fd, F_DUPFD_CLOEXEC, 0);
+    return fd < 0 ? NULL : listener_new(loop, fd, &first->address, accepted, context);
+}
+
 void listener_address(const struct listener *l, char ret_text[ADDRESS_MAX])
 {
     address_format(&l->address, ret_text);
@@ -286,6 +293,11 @@ bool listener_is_local(const struct listener *l)
 void listener_limit_segments(const struct listener *l, int bytes)
 {
     (void)setsockopt(l->fd, IPPROTO_TCP, TCP_MAXSEG, &bytes, sizeof bytes);
+}
+
+void listener_await_input(const struct listener *l, int seconds)
+{
+    (void)setsockopt(l->fd, IPPROTO_TCP, TCP_DEFER_ACCEPT, &seconds, sizeof seconds);
 }
 
 void listener_set_busy(struct listener *l, listener_busy *busy)

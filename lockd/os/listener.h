@@ -42,6 +42,11 @@ struct listener *listener_open_local(struct ev_loop *loop, const char *path,
                                      listener_accepted *accepted, void *context,
                                      char ret_error[CONFIG_ERROR_MAX]);
 
+/* Returns a second listener on the port of `first`, for another loop.  NULL: out of memory or
+ * descriptors. */
+struct listener *listener_share(struct ev_loop *loop, const struct listener *first,
+                                listener_accepted *accepted, void *context);
+
 /* The address, with the actual port if port 0 was configured. */
 void listener_address(const struct listener *l, char ret_text[ADDRESS_MAX]);
 
@@ -50,6 +55,9 @@ bool listener_is_local(const struct listener *l);
 
 /* Limits the size of the TCP segments of connections that are made from now on. */
 void listener_limit_segments(const struct listener *l, int bytes);
+
+/* The kernel keeps a new connection until its first byte arrives, or for at least `seconds`. */
+void listener_await_input(const struct listener *l, int seconds);
 
 void listener_set_busy(struct listener *l, listener_busy *busy); /* Optional. */
 void listener_start(struct listener *l);

@@ -65,6 +65,7 @@ declare -A THREAD_TESTS=(
     [libclient/shared/address/resolve.c]='host_names'
     [lockd/os/certificates.c]='tls'
     [lockd/os/last_backup.c]='backups'
+    [lockd/http/stand_in.c]='group_moves'
     [lockd/audit/writer.c]='audit'
     [lockd/os/handshake_thread.c]='tls'
     [lockd/clients/thread.c]='identity limits hostile_watch http twophase_links'

@@ -15,8 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Links that one turn opens.  Each may cost a TLS handshake, and waits at the master's peer port
- * among its few places until its first byte arrives. */
+/* Links that one turn opens.  Each may cost a TLS handshake. */
 enum { DIALS_MAX = 16 };
 
 void conn_forward_wake(struct conns *all, struct conn_forward *f)

@@ -5,20 +5,25 @@ from __future__ import annotations
 
 import base64
 import re
+import select
+import socket
 import struct
 import time
 
 from harness.cell import PREVIOUS, Cell
+from harness.gate import Gate
 from harness.group import IDLE, Group, administrator, look, wait_for_level
 from harness.holding import ended, lockctl, wait_claims
 from harness.phases import stop_at
 from harness.protection import ADMIN
-from harness.rpc import RpcError
+from harness.rpc import RpcError, parse_address
 from harness.sessions import Session
 from harness.tap import case, main, wait_for
+from harness.web import get
 
 TRY_AGAIN = 75
 LEVEL_LARGE = 12
+STAND_IN_AFTER_S, EXPECTS_S = 2, 10  # See lockd/http/stand_in.h.
 FILES, BATCH = 20100, 100  # Just above GROUP_MIGRATION_NODES_MAX,
 CONTENT = "x" * 330        # and above GROUP_MIGRATION_BYTES_MAX.
 
@@ -84,6 +89,38 @@ def _() -> None:
                 raise AssertionError("the master has proposed the order")
             except RpcError as error:
                 assert error.name == "not_possible", error
+
+
+@case("/livez succeeds in a stall that a move may have caused, but not in a later hang", seconds=90)
+def _() -> None:
+    with Group("east", "west") as group:
+        form(group)
+        top = directory_in(group, group["east"])
+        replica, gate = group["west"].replicas[0], Gate(group["west"].folder)
+        replica.kill()
+        replica.write_config(http=replica.http)
+        replica.start(under=gate.command)
+        group.ctl("group", "move", top, "west")
+        gate.close("poll")
+        gate.wait()
+        assert get(replica, "/livez")[::2] == (200, "ok\n")
+        page = get(replica, "/readyz")
+        assert page.status == 503 and "moving a large directory" in page.text, page
+        gate.open()
+        wait_for("the loop's own answer", lambda: get(replica, "/readyz").status == 200)
+
+        def hang_is_unanswered() -> bool:
+            time.sleep(EXPECTS_S + 1)  # A busy machine stretches the period.
+            gate.close("poll")
+            gate.wait()
+            with socket.create_connection(parse_address(replica.http)) as probe:
+                probe.sendall(b"GET /livez HTTP/1.0\r\n\r\n")
+                is_answered = select.select([probe], [], [], 2 * STAND_IN_AFTER_S)[0]
+            gate.open()
+            return not is_answered
+
+        wait_for("a hang without an answer", hang_is_unanswered, 15)
+        assert replica.terminate() == 0
 
 
 @case("a file expires although its directory keeps moving")

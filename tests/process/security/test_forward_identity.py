@@ -234,6 +234,22 @@ def identity_of(replica, master):
     return int(pinned[1], 16)
 
 
+@case("links that a busy follower has opened, but not used yet, don't displace each other")
+def _():
+    with Cell(plain=True, principals=("ops",), **FIRM) as cell, contextlib.ExitStack() as stack:
+        master, follower = start(cell)
+        line = origin(follower.number, master.number, identity_of(follower, master),
+                      principal="ops")
+        address = parse_address(master.peer)
+        links = [stack.enter_context(socket.create_connection(address, PATIENCE * 10))
+                 for _ in range(200)]
+        master.wait_idle()
+        for link in links:
+            link.sendall(b"F" + line)
+        answers = {link.makefile("rb").readline() for link in links}
+        assert answers == {b"#accepted\n"}, answers
+
+
 @case("a plain peer port serves only a member's links, and none that needs privacy")
 def _():
     with Cell(plain=True, principals=("ops",), **FIRM) as cell:

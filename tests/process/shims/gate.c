@@ -2,8 +2,8 @@
  *
  * gate.c -- stops the main thread in a call, in a process with this library in LD_PRELOAD.
  *
- * The call waits while the folder LOCKD_TEST_GATE has a file named `lock`, `sync` or `resolve`.
- * It creates the file `waiting` there first.
+ * The call waits while the folder LOCKD_TEST_GATE has a file named `lock`, `sync`, `resolve` or
+ * `poll`.  It creates the file `waiting` there first.
  */
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -11,6 +11,7 @@
 #include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/epoll.h>
 #include <sys/file.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -48,6 +49,12 @@ int fdatasync(int fd)
 {
     pass("sync");
     return (int)syscall(SYS_fdatasync, fd);
+}
+
+int epoll_wait(int fd, struct epoll_event *events, int capacity, int timeout_ms)
+{
+    pass("poll");
+    return epoll_pwait(fd, events, capacity, timeout_ms, NULL);
 }
 
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
