@@ -44,8 +44,8 @@ static const char *pause_text(enum lease_pause pause)
     case LEASE_PAUSE_NONE:
         break;
     }
-    return "a directory is moving to another cell of the group; not executed, try again in a "
-           "moment";
+    return "a directory is moving to another cell of the group, or an earlier request of the "
+           "session was paused; not executed, try again in a moment";
 }
 
 void gateway_put_detour(struct gateway *g, const struct service_reply *in,
