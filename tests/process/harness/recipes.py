@@ -90,6 +90,7 @@ def prepare_database(folder: pathlib.Path) -> None:
 def check_database(folder: pathlib.Path) -> None:
     """No write of an old holder was accepted, and none was overwritten."""
     with sqlite3.connect(folder / "counter.db") as db:
+        db.execute("BEGIN")  # The holder is still writing, and both queries must see one state.
         tokens = [token for token, in db.execute("SELECT token FROM written ORDER BY rowid")]
         value, = db.execute("SELECT value FROM counter").fetchone()
     assert tokens == sorted(tokens), f"tokens of accepted writes: {tokens}"
