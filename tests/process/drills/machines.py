@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """machines.py -- containers that boot Debian with systemd, on a network of their own.
 
-Machine `aN` has the address 10.0.0.N, `bN` 10.0.1.N, and the operator's machine 10.0.2.1.  Each
+Machine `aN` has the address 10.0.0.N, `bN` 10.0.1.N, and so on; the operator's has 10.0.2.1.  Each
 writes to its own layer above shared, read-only ones.  Run this as root in new network and mount
 namespaces, as tools/dev/drills.sh does.
 """
@@ -72,7 +72,8 @@ class Machine:
             return int(pid) if ready else 0
 
         self.init = wait_for(f"systemd on {self.name}", find_init, SECONDS, every=0.05)
-        host = "2.1" if self.name == OPERATOR else f"{'ab'.index(self.name[0])}.{self.name[1:]}"
+        letter, number = ("c", "1") if self.name == OPERATOR else (self.name[0], self.name[1:])
+        host = f"{ord(letter) - ord('a')}.{number}"
         # A new hardware address would be out of reach until the others' ARP entries expire.
         mac = f"02:00:00:00:{host.replace('.', ':')}"
         for command in (f"address add 10.0.{host}/16 dev host0",

@@ -6,6 +6,7 @@ Each takes machines that have the packages, and a function that starts the usual
 from __future__ import annotations
 
 import json
+import re
 import shlex
 from typing import Callable
 
@@ -102,32 +103,55 @@ def own_configuration(machines: Machines, _start_cell: StartCell) -> None:
                         "lockctl backup --verify /var/backups/lockd/lockd/*")
 
 
-def group_with_a_lost_cell(machines: Machines, _start_cell: StartCell) -> None:
-    def install(cell: str, host: str, options: str = "") -> None:
-        must(machines, f"scp -qr {cell}/{host} root@{host}: && "
-                       f"ssh root@{host} lockd-install {options} {host}")
+def install_cell(machines: Machines, cell: str, host: str, options: str = "") -> None:
+    must(machines, f"scp -qr {cell}/{host} root@{host}: && "
+                   f"ssh root@{host} lockd-install {options} {host}")
 
+
+def start_group(machines: Machines) -> None:
     machines.boot("b1")
-    must(machines, "lockctl setup east 10.0.0.1 && lockctl setup --ca-from east west 10.0.1.1")
-    install("east", "10.0.0.1")
-    install("west", "10.0.1.1")
+    must(machines, "lockctl setup --admin alice east 10.0.0.1 && "
+                   "lockctl setup --admin alice --ca-from east west 10.0.1.1")
+    install_cell(machines, "east", "10.0.0.1")
+    install_cell(machines, "west", "10.0.1.1")
     must(machines, ". east/admin.env")
     wait_healthy(machines)
     follow(machines, blocks(section("operating/shard.md", "Make a group"), "console")[0])
     must(machines, "lockctl group pin web west && lockctl group pin db east && "
                    "lockctl put /ls/prod/web/both 1 /ls/prod/db/both 1")
 
+
+def group_with_a_lost_cell(machines: Machines, _start_cell: StartCell) -> None:
+    start_group(machines)
     must(machines, "lockctl --endpoints 10.0.1.1 backup west.backup")
     machines.lose("b1")
     machines.boot("b1")
     must(machines, "scp -q west.backup root@10.0.1.1:")
-    install("west", "10.0.1.1", "--restore west.backup")
+    install_cell(machines, "west", "10.0.1.1", "--restore west.backup")
     type_in(machines, blocks(section("operating/shard.md", "When a cell is lost"))[0])
     assert must(machines, "lockctl get web/both") == ["1"]
 
 
+def copy_of_a_group(machines: Machines, _start_cell: StartCell) -> None:
+    page = "operating/group-backup.md"
+    start_group(machines)
+    type_in(machines, blocks(section(page, "Take a group backup"), "sh")[0])
+    must(machines, "lockctl put /ls/prod/web/both 2 /ls/prod/db/both 2")
+    must(machines, "mkdir live && mv east west live")
+
+    machines.boot("i1", "j1")
+    for block in blocks(re.sub(r"(?m)^   ", "", section(page, "Restore the group")), "sh"):
+        type_in(machines, block)
+    assert must(machines, "lockctl get web/both && lockctl get db/both") == ["11"]
+    must(machines, "lockctl put /ls/prod/web/both 3 /ls/prod/db/both 3 && lockctl health --group")
+
+    must(machines, "rm -r east west && mv live/* . && . east/admin.env && lockctl health --group")
+    assert must(machines, "lockctl get web/both && lockctl get db/both") == ["22"]
+
+
 STORIES: dict[str, Callable[[Machines, StartCell], None]] = {
     "shard.md: two cells form a group, and one is restored": group_with_a_lost_cell,
+    "group-backup.md: a copy of a group runs beside the original": copy_of_a_group,
     "access.md, tls.md: a team holds a lock while the CA changes, and is then revoked":
         life_of_an_identity,
     "install.md: a cell with a configuration of its own starts, and loses a machine":
