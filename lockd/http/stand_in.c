@@ -58,6 +58,7 @@ static void on_stop(void *loop)
 
 static void *run(void *loop)
 {
+    pthread_setname_np(pthread_self(), "lockd-stand-in");
     ev_run(loop, /* flags= */ 0);
     return NULL;
 }

@@ -102,7 +102,7 @@ threads() {
         sed -nE 's|^(libclient/python/lockd/[^:]*\.(py\|so)):.*|\1|p')
     ninja -C "$folder" lockd/lockd tools/lock{ctl,bench,check,dump} libclient/watch \
         tests/process/lockd-{previous,next,before-twophase,before-ending} \
-        tests/process/{fairness/noisy,properties/callers} \
+        tests/process/{fairness/noisy,properties/callers,gate.so} \
         "${units[@]}" "${targets[@]}" || return 1
 
     # A test may discard the output and the exit status of a process, so reports go to files.
