@@ -224,13 +224,41 @@ static bool needs_operator(const struct group *g)
     return false;
 }
 
+/* Returns a hash of the text of the cell's map, or of the map with which it is sealed. */
+static uint64_t map_hash(const struct cell *c, bool next)
+{
+    static uint8_t answer[GROUP_MESSAGE_MAX];
+    struct writer w = writer_over(answer, sizeof answer);
+    struct group_report report;
+    lease_group_query(c->state, c->id, &(struct group_order){.step = GROUP_MAPS, .maps.next = next},
+                      &w);
+    const bool is_decoded = group_report_decode(bytes_of(answer, w.size), &report);
+    assert(is_decoded);
+    return group_hash(report.map);
+}
+
+/* Has any cell put the map in force with which `sealed` is sealed, or a newer one? */
+static bool is_overtaken(const struct group *g, const struct cell *sealed)
+{
+    for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
+        if (c->fate == CELL_ALIVE &&
+            (c->report.epoch > sealed->report.sealed_epoch ||
+             (c->report.epoch == sealed->report.sealed_epoch &&
+              map_hash(c, /* next= */ false) == map_hash(sealed, /* next= */ true)))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Two movers can leave a removed cell sealed for a change that no member has begun.  The cell
- * stores no name, and has no newer map with which it could end that change. */
+ * stores no name, and has no newer map with which it could end that change.  A later change that
+ * happens to have the same epoch doesn't help. */
 static bool has_left_with_newer_seal(const struct group *g, const struct cell *c)
 {
     const struct group_map *map = cells_map(g);
     return map != NULL && group_cell_by_id(map, c->id) == NULL && c->report.names_count == 0 &&
-           c->report.membership == GROUP_MEMBER && c->report.sealed_epoch > map->epoch;
+           c->report.membership == GROUP_MEMBER && !is_overtaken(g, c);
 }
 
 const char *stewards_unfinished(struct group *g)
