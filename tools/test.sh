@@ -6,7 +6,7 @@
 #     tools/test.sh         unit tests, transcripts, simulated cells and cells of real daemons, with
 #                           the build in build/; about five minutes on two processors
 #     tools/test.sh --all   all the rest: the slow tests, sanitizers, static analysis, thousands of
-#                           seeds, models, mutants, chaos and packages; under 30 minutes
+#                           seeds, models, mutants, chaos and packages; about 35 minutes
 #
 # A commit always gets the same checks, and none has a second try.  tools/nightly.sh runs new seeds.
 # The last line is `N passed, N failed`, followed by `, N skipped` if cases were skipped.
@@ -32,8 +32,6 @@ results=$root/build/results-$part
 cases=$results/cases.tap # One TAP line a case: "ok - NAME", "not ok - NAME", "... # SKIP why".
 # No check takes nearly this long, even on a slow machine: one that does hangs.
 readonly HANGS=2400
-
-export UBSAN_OPTIONS=halt_on_error=1:print_stacktrace=1
 
 title() {
     printf '\n== %s (%d s)\n' "$1" "$SECONDS"

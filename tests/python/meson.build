@@ -30,7 +30,7 @@ if python_sanitized
   python_env += {
     'LD_PRELOAD': run_command(cc, '-print-file-name=lib@0@.so'.format(runtime),
                               check: true).stdout().strip(),
-    'ASAN_OPTIONS': 'detect_leaks=0',
+    'ASAN_OPTIONS': 'detect_leaks=0:handle_sigill=1',
   }
 endif
 if python_with_pytest.found() and is_variable('python_native')

@@ -18,10 +18,12 @@ build_strict() {
     build "$1" --werror -Dc_args=-g1
 }
 
-# With sanitizers, gcc misjudges the two warnings that are off.
+# With sanitizers, gcc misjudges the two warnings that are off.  UBSan only traps, because the data
+# for its messages would double the time in which a program starts.  ASan reports the trap as "ILL".
+export ASAN_OPTIONS=handle_sigill=1
 build_sanitized() {
     build "$1" --werror -Db_sanitize=address,undefined -Doptimization=1 \
-        "-Dc_args=-g1 -Wno-format-truncation -Wno-nonnull" -Dc_link_args=-static-libubsan
+        "-Dc_args=-g1 -Wno-format-truncation -Wno-nonnull -fsanitize-undefined-trap-on-error"
 }
 
 export -f build build_strict build_sanitized

@@ -27,7 +27,7 @@ IDENTITY_VARIABLES = ("LOCKD_CA", "LOCKD_CERT", "LOCKD_KEY", "LOCKD_CREDENTIAL_F
 ENVIRONMENT = {
     **os.environ,
     # With its default quarantine, the sanitizer would dominate every measurement of memory.
-    "ASAN_OPTIONS": "exitcode=99:quarantine_size_mb=8:verify_asan_link_order=0",
+    "ASAN_OPTIONS": "exitcode=99:quarantine_size_mb=8:verify_asan_link_order=0:handle_sigill=1",
     "UBSAN_OPTIONS": "halt_on_error=1:exitcode=99:print_stacktrace=1",
     # Marks the processes of this test program, in whatever session they end up.
     "STARTED_BY_TEST": f"{os.getpid()}.{time.monotonic_ns()}",
