@@ -216,29 +216,37 @@ static void on_answered(struct call *c, uint64_t now_ms, const struct wire_reply
 static const struct call_kind cache_upkeep = {
     .upkeep = true, .urgent = true, .answered = on_answered};
 
-static void for_each_cache(struct engine *e, void (*visit)(struct lockd_session *s))
+enum next_begin { BEGIN_NEVER, BEGIN_QUEUED, BEGIN_NOW };
+
+/* `now_ms` matters only with BEGIN_NOW. */
+static void reset_all(struct engine *e, enum next_begin begin, uint64_t now_ms)
 {
     for (size_t i = 0; i < ENGINE_CACHING_CHAINS; i++) {
         for (struct list *at = e->caching[i].next; at != &e->caching[i]; at = at->next) {
-            visit(LIST_ELEMENT(at, struct lockd_session, cache.at));
+            struct lockd_session *s = LIST_ELEMENT(at, struct lockd_session, cache.at);
+            reset(s);
+            if (begin == BEGIN_QUEUED) {
+                request_begin(s);
+            } else if (begin == BEGIN_NOW) {
+                call_send(s->cache.begin, now_ms);
+            }
         }
     }
 }
 
 void caches_unlinked(struct engine *e)
 {
-    for_each_cache(e, reset);
-}
-
-static void rebind(struct lockd_session *s)
-{
-    reset(s);
-    request_begin(s);
+    reset_all(e, BEGIN_NEVER, /* now_ms= */ 0);
 }
 
 void caches_rebind(struct engine *e)
 {
-    for_each_cache(e, rebind);
+    reset_all(e, BEGIN_QUEUED, /* now_ms= */ 0);
+}
+
+void caches_empty(struct engine *e, uint64_t now_ms)
+{
+    reset_all(e, BEGIN_NOW, now_ms);
 }
 
 /* ---------------------------------------------------------------- invalidation */

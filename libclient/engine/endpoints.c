@@ -501,19 +501,30 @@ static uint32_t trial_rank(const struct endpoint *e, bool is_advertised, uint64_
     return master != 0 && e->member == 0 && (e->given || e->offered) ? 3 : 0;
 }
 
-bool endpoints_try(struct endpoints *all, uint64_t now_ms, struct wire_text address,
-                   uint64_t master)
+static uint32_t find_trial(struct endpoints *all, struct wire_text address, uint64_t master)
 {
     const uint32_t advertised = learn(all, address);
     uint32_t best = NOT_FOUND, best_rank = UINT32_MAX;
-    all->endpoints[all->current].trial_made = true;
     for (uint32_t i = 0; i < all->count; i++) {
         const uint32_t place = trial_rank(&all->endpoints[i], i == advertised, master);
-        if (!all->endpoints[i].trial_made && place != 0 && place < best_rank) {
+        if (i != all->current && !all->endpoints[i].trial_made && place != 0 && place < best_rank) {
             best = i;
             best_rank = place;
         }
     }
+    return best;
+}
+
+bool endpoints_can_try(struct endpoints *all, struct wire_text address, uint64_t master)
+{
+    return find_trial(all, address, master) != NOT_FOUND;
+}
+
+bool endpoints_try(struct endpoints *all, uint64_t now_ms, struct wire_text address,
+                   uint64_t master)
+{
+    const uint32_t best = find_trial(all, address, master);
+    all->endpoints[all->current].trial_made = true;
     if (best == NOT_FOUND) {
         return false;
     }

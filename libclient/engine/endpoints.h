@@ -144,6 +144,8 @@ const struct endpoint *endpoints_find_lost(const struct endpoints *all, uint64_t
  * since endpoints_forget_trials(). */
 bool endpoints_try(struct endpoints *all, uint64_t now_ms, struct wire_text address,
                    uint64_t master);
+/* Whether endpoints_try() would return true. */
+bool endpoints_can_try(struct endpoints *all, struct wire_text address, uint64_t master);
 /* The trial has failed.  The endpoint from which it began is the current one again. */
 void endpoints_end_trial(struct endpoints *all, uint64_t now_ms);
 void endpoints_forget_trials(struct endpoints *all);

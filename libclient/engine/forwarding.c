@@ -159,11 +159,15 @@ static bool begin_trial(struct engine *e, uint64_t now_ms, struct wire_text addr
     return f->is_trial;
 }
 
+static struct wire_text master_address(const struct forwarding *f)
+{
+    return (struct wire_text){.data = f->master_address, .size = strlen(f->master_address)};
+}
+
 static bool try_named_master(struct engine *e, uint64_t now_ms)
 {
     const struct forwarding *f = &e->link.forwarding;
-    const struct wire_text address = {.data = f->master_address, .size = strlen(f->master_address)};
-    return begin_trial(e, now_ms, address, f->master);
+    return begin_trial(e, now_ms, master_address(f), f->master);
 }
 
 bool forwarding_next(struct engine *e, uint64_t now_ms, bool failed)
@@ -347,6 +351,11 @@ void forwarding_found(struct engine *e, uint64_t now_ms, const struct wire_statu
     e->endpoints.only_proven = f->way == WAY_RELAYED; /* For the choice of the spare. */
 }
 
+static bool is_drained(const struct engine *e)
+{
+    return e->answers_due == 0 && e->one_shots == 0;
+}
+
 enum forwarding_step forwarding_return(struct engine *e, uint64_t now_ms)
 {
     struct forwarding *f = &e->link.forwarding;
@@ -356,13 +365,22 @@ enum forwarding_step forwarding_return(struct engine *e, uint64_t now_ms)
         (f->drain_ms == 0 && e->link.received_ms != now_ms)) {
         return FORWARDING_SEARCH;
     }
-    f->drain_ms = f->drain_ms == 0 ? now_ms + DRAIN_MS : f->drain_ms;
-    const bool is_drained = e->answers_due == 0 && e->one_shots == 0;
-    if (!is_drained && now_ms < f->drain_ms) {
+    if (f->drain_ms == 0) {
+        f->drain_ms = now_ms + DRAIN_MS;
+        f->has_emptied = false;
+    }
+    /* If a connection ends with names in a cache, all writes to them wait for the cache lease. */
+    if (is_drained(e) && !f->has_emptied &&
+        endpoints_can_try(&e->endpoints, master_address(f), f->master)) {
+        caches_empty(e, now_ms);
+        f->has_emptied = true;
+        f->drain_ms = now_ms + DRAIN_MS + f->setup_ms;
+    }
+    if (!is_drained(e) && now_ms < f->drain_ms) {
         return FORWARDING_WAIT;
     }
     f->drain_ms = 0;
-    if (is_drained && try_named_master(e, now_ms)) {
+    if (is_drained(e) && try_named_master(e, now_ms)) {
         f->way = WAY_UNKNOWN;
         return FORWARDING_TRY;
     }

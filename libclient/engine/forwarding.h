@@ -63,6 +63,7 @@ struct forwarding {
     uint32_t misses;      /* Trials in a row that failed although the master was alive. */
     uint64_t return_ms;   /* When the next trial is due. */
     uint64_t drain_ms;    /* Until when new calls wait for that trial; 0: they don't. */
+    bool has_emptied;     /* During that wait, the master was told to forget the caches. */
 };
 
 enum forwarding_step {

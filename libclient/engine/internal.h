@@ -368,6 +368,8 @@ void caches_invalidated(struct engine *e, const struct wire_notification *n);
 void caches_unlinked(struct engine *e);
 /* Connected to a master: binds all caches to this connection. */
 void caches_rebind(struct engine *e);
+/* Drops all caches, and sends cache.begin at once, so that the master forgets their names too. */
+void caches_empty(struct engine *e, uint64_t now_ms);
 
 /* txn.c */
 extern const struct call_kind call_txn;

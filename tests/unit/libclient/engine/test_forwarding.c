@@ -322,6 +322,58 @@ static void test_returns_soon_after_a_failover(void **state)
     world_free(w);
 }
 
+/* A client with a cache, whose trial is due with the next reply. */
+static struct world *world_caching(struct view view)
+{
+    const struct lockd_session_options options = {
+        .size = sizeof options, .lease_ms = LEASE_MS, .cache = true};
+    struct outcome o = {.times = 0};
+    struct lockd_session *session = NULL;
+    struct world *w = world_new(GATE);
+    assert_int_equal(engine_session_open(w->engine, w->now_ms, &options, 5000, done, &o, &session),
+                     LOCKD_OK);
+    connect_at(w, GATE, view);
+    if (!view.has_no_addresses) {
+        refuse_link(w);
+        connect_at(w, GATE, view);
+    }
+    const struct wire_request r = expect(w, OP_CLIENT_FORWARD);
+    reply(w, &r, (struct wire_reply){.master_id = 3, .via = 2});
+    answer_probe(w, (struct view){
+                        .replica = 3, .master = 3, .has_no_addresses = view.has_no_addresses});
+    complete(w, OP_SESSION_OPEN, &o);
+    advance(w, 2000);
+    return w;
+}
+
+/* Otherwise the master would delay all writes to the cached names until the cache lease ends. */
+static void test_trial_first_empties_the_caches(void **state)
+{
+    (void)state;
+    struct outcome written = {.times = 0};
+    struct world *w = world_caching(follower);
+    put(w, /* session= */ NULL, &written);
+    complete(w, OP_NODE_PUT, &written);
+    const struct wire_request r = expect(w, OP_CACHE_BEGIN);
+    expect_address(w, GATE);
+    reply(w, &r, (struct wire_reply){.has_position = true, .cache_ms = 3000});
+    expect_address(w, advertised[3]);
+    world_free(w);
+}
+
+static void test_caches_stay_if_there_is_nothing_to_try(void **state)
+{
+    (void)state;
+    struct outcome written = {.times = 0};
+    struct world *w =
+        world_caching((struct view){.replica = 2, .master = 1, .has_no_addresses = true});
+    put(w, /* session= */ NULL, &written);
+    complete(w, OP_NODE_PUT, &written);
+    expect_nothing(w);
+    expect_address(w, GATE);
+    world_free(w);
+}
+
 static void test_trials_become_rare(void **state)
 {
     (void)state;
@@ -403,6 +455,8 @@ int main(void)
         cmocka_unit_test(test_leaves_a_follower_that_holds_it),
         cmocka_unit_test(test_awaits_replies_when_dismissed),
         cmocka_unit_test(test_returns_soon_after_a_failover),
+        cmocka_unit_test(test_trial_first_empties_the_caches),
+        cmocka_unit_test(test_caches_stay_if_there_is_nothing_to_try),
         cmocka_unit_test(test_trials_become_rare),
         cmocka_unit_test(test_direct_client_loses_its_master),
         cmocka_unit_test(test_refusal_is_reported),
