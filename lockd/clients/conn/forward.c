@@ -149,7 +149,9 @@ static void explain_failure(struct conn_forward *f, const struct forward_view *v
     } else {
         snprintf(f->detail, sizeof f->detail,
                  "this replica can't forward to the master, replica %u: %.160s", view->master,
-                 last[0] != '\0' ? last : "it doesn't answer at its peer port");
+                 last[0] != '\0' && f->dialed == view->master
+                     ? last
+                     : "it doesn't answer at its peer port");
     }
 }
 

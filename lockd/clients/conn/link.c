@@ -93,6 +93,10 @@ void conn_link_dial(struct conn_forward *f, uint64_t now_ms)
 {
     struct conns *all = f->client->all;
     f->error = WIRE_OK;
+    if (f->dialed != f->rule.master) {
+        f->dialed = f->rule.master;
+        f->detail[0] = '\0';
+    }
     if (!may_dial(f)) {
         return;
     }
