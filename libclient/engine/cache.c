@@ -218,7 +218,7 @@ static const struct call_kind cache_upkeep = {
 
 enum next_begin { BEGIN_NEVER, BEGIN_QUEUED, BEGIN_NOW };
 
-/* `now_ms` matters only with BEGIN_NOW. */
+/* Drops all caches.  `begin` says when each sends cache.begin; only BEGIN_NOW uses `now_ms`. */
 static void reset_all(struct engine *e, enum next_begin begin, uint64_t now_ms)
 {
     for (size_t i = 0; i < ENGINE_CACHING_CHAINS; i++) {

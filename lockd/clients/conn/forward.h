@@ -41,8 +41,8 @@ struct conn_forward {
     bool asked;                 /* The client has sent client.forward. */
     bool identified;            /* CONTROL_IDENTIFIED has passed. */
     bool link_ended;            /* The link has ended, and no other one may follow. */
-    /* Why the last link, to the replica `dialed`, has failed.  WIRE_OK: none has. */
-    paxos_id dialed;
+    paxos_id dialed;            /* The master to which the last link led. */
+    /* Why that link has failed.  WIRE_OK: it hasn't. */
     enum wire_error error;
     char detail[WIRE_DETAIL_MAX];
     /* At the master: */

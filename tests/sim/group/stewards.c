@@ -237,7 +237,7 @@ static uint64_t map_hash(const struct cell *c, bool next)
     return group_hash(report.map);
 }
 
-/* Has any cell put the map in force with which `sealed` is sealed, or a newer one? */
+/* Returns true if any cell uses the map that `sealed` is waiting for, or a newer one. */
 static bool is_overtaken(const struct group *g, const struct cell *sealed)
 {
     for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
