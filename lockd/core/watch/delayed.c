@@ -127,6 +127,7 @@ static void copy_extras(const struct copying *to, struct service_reply *reply)
     struct service_directions *directions = copy(to, reply->directions, sizeof *directions);
     if (directions != NULL) {
         copy_bytes(to, &directions->moves.in_transit);
+        copy_bytes(to, &directions->endpoints);
     }
     reply->directions = directions;
     reply->exceeded = copy(to, reply->exceeded, sizeof *reply->exceeded);

@@ -141,6 +141,8 @@ static void test_release(void *context, void *memory, size_t size)
     struct cell *cell = context;
     assert_true(cell->allocated >= size);
     cell->allocated -= size;
+    /* So that a dangling pointer shows without a sanitizer.  Tables are too large for that. */
+    explicit_bzero(memory, size < 256 ? size : 0);
     free(memory);
 }
 
@@ -504,6 +506,11 @@ static void store_answers(struct cell *cell, uint32_t from, const struct service
         }
         if (answer->reply.directions != NULL) {
             answer->directions = *answer->reply.directions;
+            const struct bytes endpoints = answer->directions.endpoints;
+            if (endpoints.size > 0) {
+                snprintf(answer->content, sizeof answer->content, "%.*s", (int)endpoints.size,
+                         (const char *)endpoints.data);
+            }
         }
         if (content.size > 0 &&
             (answer->reply.op == OP_GROUP_ORDER || answer->reply.op == OP_GROUP_QUERY)) {
