@@ -3,6 +3,7 @@ wire_sources = files(
   'shared/wire/codecs.c', 'shared/wire/fields_parse.c', 'shared/wire/fields_print.c',
   'shared/wire/json.c', 'shared/wire/notification.c', 'shared/wire/plain.c',
   'shared/wire/records.c', 'shared/wire/reply.c', 'shared/wire/reports.c', 'shared/wire/results.c',
+  'shared/wire/retry.c',
   'shared/wire/text.c',
   'shared/wire/requests/cell.c', 'shared/wire/requests/envelope.c', 'shared/wire/requests/locks.c',
   'shared/wire/requests/nodes.c', 'shared/wire/requests/parse.c', 'shared/wire/requests/sessions.c',

@@ -16,6 +16,7 @@
 #include "lockd/core/core.h"
 #include "lockd/core/exceeded.h"
 #include "lockd/core/group.h"
+#include "lockd/core/leader.h"
 #include "lockd/core/locks.h"
 #include "lockd/core/operators.h"
 #include "lockd/core/queue.h"
@@ -33,6 +34,7 @@ enum {
     READ_TURN_BYTES = 4 * 1024 * 1024,        /* Content returned in one turn, beyond the
                                                * first file. */
     READ_TURN_CHILDREN = 16 * LEASE_LIST_MAX, /* Children listed in one turn. */
+    CHANGE_BYTES = 64, /* To read a change from the history costs as much as this content. */
 };
 
 struct reads {
@@ -204,6 +206,7 @@ void read_fill(struct service *s, struct pending_read *read,
     read->if_instance = request->if_instance;
     read->mode = (uint8_t)request->mode;
     read->token = request->token;
+    read->leader = request->leader;
     read->named = lists_locks && request->name.size > 0;
     read->skip = request->skip;
     read->page_cursor = request->page_cursor;
@@ -285,8 +288,8 @@ static void answer_bad_name(struct service *s, const struct pending_read *read,
     }
 }
 
-static enum lease_rc answer_get(struct service *s, struct bytes path,
-                                struct service_reply *reply)
+static enum lease_rc answer_get(struct service *s, const struct pending_read *read,
+                                struct bytes path, struct service_reply *reply)
 {
     struct bytes content;
     const enum lease_rc rc = lease_get(s->state, path, &reply->stat, &content);
@@ -296,6 +299,11 @@ static enum lease_rc answer_get(struct service *s, struct bytes path,
         }
         reply->content = content;
         s->reads->content_bytes += content.size;
+        if (read->leader) {
+            uint64_t steps = 0;
+            reply->token = leader_token(s->state, path, &reply->stat, &steps);
+            s->reads->content_bytes += steps * CHANGE_BYTES;
+        }
     }
     return rc;
 }
@@ -415,7 +423,7 @@ static enum lease_rc answer_op(struct service *s, const struct pending_read *rea
     case OP_NODE_STAT:
         return answer_stat(s, path, reply);
     default:
-        return answer_get(s, path, reply);
+        return answer_get(s, read, path, reply);
     }
 }
 

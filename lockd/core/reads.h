@@ -32,6 +32,7 @@ struct pending_read {
     uint8_t mode; /* LOCK_CHECK. */
     bool named;   /* LOCK_LIST, SESSION_LIST: only the lock at the path. */
     bool sees_all; /* SESSION_LIST: an operator has asked.  `after` is a principal. */
+    bool leader;   /* GET: also report the leader. */
     bool bad_name; /* Refuse the request.  In place of the path is the name to quote, if any. */
 };
 

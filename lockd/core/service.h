@@ -17,6 +17,7 @@
 #define LOCKD_CORE_SERVICE_H
 
 #include "lease/group/group.h"
+#include "lease/api/watch_cursor.h"
 #include "lease/lease.h"
 #include "lease/twophase/twophase.h"
 #include "lockd/store/store.h"
@@ -147,6 +148,9 @@ struct service_watch {
     bool content;         /* Include the new content in notifications. */
     bool old;             /* Include the old content in notifications. */
     bool each;            /* Never coalesce changes. */
+    /* Events carry cursors, and a name that this cell doesn't serve refuses the request. */
+    bool has_cursor;
+    struct watch_cursor cursor; /* Unless it is empty, it replaces `from`. */
 };
 
 /* `client` identifies a connection.  The reply returns `client` and `tag`.  The service doesn't
@@ -184,6 +188,7 @@ struct service_request {
 
     bool cache;            /* SESSION_OPEN: declare a cache.  Linearizable GET, STAT: ask to
                             * cache the answer. */
+    bool leader;           /* GET: also report the leader of this election. */
     uint64_t cache_number; /* CACHE_ACK: acknowledge all invalidations up to this one. */
 
     struct bytes acl[LEASE_RIGHTS]; /* SET_ACL: as in lease_command; if_generation is the ACL
@@ -444,7 +449,7 @@ struct service_reply {
         uint64_t backup_age_ms; /* BACKUP without `part`: the age of the reported backup. */
     };
     struct bytes acl[LEASE_RIGHTS];      /* GET_ACL. */
-    uint64_t token;                      /* LOCK_ACQUIRE. */
+    uint64_t token;                      /* LOCK_ACQUIRE.  GET: the leader's, if requested. */
     struct bytes path;                   /* LOCK_ACQUIRE: the path of the lock, for its
                                           * sequencer. */
     enum lease_mode mode;                /* LOCK_ACQUIRE. */
@@ -454,8 +459,10 @@ struct service_reply {
     uint64_t members_number;          /* MEMBER_*: the number of the
                                        * configuration now in force. */
     const struct paxos_part *part;    /* BACKUP; NULL: a report of a good backup is accepted. */
-    uint64_t next_cursor;             /* LOCK_LIST with `more`: `page_cursor` for the next
-                                       * page. */
+    union {
+        uint64_t next_cursor; /* LOCK_LIST with `more`: `page_cursor` for the next page. */
+        uint64_t cursor_cell; /* WATCH_ADD: the cell of the cursor after `revision`; 0: none. */
+    };
     bool wrapped;                     /* BACKUP: `part` is a piece of a wrapper. */
     bool ending;                      /* With LEASE_NO_SESSION: an operator has ended it. */
     bool valid;                       /* LOCK_CHECK: the lock is held in this mode under this
@@ -517,6 +524,9 @@ struct service_event {
                                        * one pointer. */
     struct bytes top;                 /* GAP: this top-level name may have been in another cell of
                                        * the group; empty: the gap has another cause. */
+    uint64_t cursor_cell;             /* CHANGE, GAP, PROGRESS: the cell of the cursor after this
+                                       * event; 0: the event has no cursor. */
+    uint32_t cursor_index;            /* With `cursor_cell`: the cursor's index in `revision`. */
     paxos_id master;                  /* END: the replica to ask instead; 0: unknown. */
     uint64_t session;                 /* INVALIDATE. */
     uint64_t number;                  /* INVALIDATE: ascending during a mastership. */

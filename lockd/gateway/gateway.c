@@ -74,6 +74,7 @@ static void take_read(const struct wire_request *in, struct service_request *out
     out->min_revision = in->min_revision;
     out->max_age_ms = (uint32_t)in->max_age_ms;
     out->cache = in->cache;
+    out->leader = in->leader;
     out->cache_number = in->cache_number;
     if (in->level == WIRE_SEQUENTIAL) {
         out->wait_ms = (uint32_t)in->read_wait_ms;
@@ -312,6 +313,7 @@ static void put_done(struct gateway *g, const struct service_reply *in,
         reply->has_content = true;
         reply->content = service_wire_text(in->content);
         reply->has_stat = true;
+        reply->token = in->token;
         break;
     case OP_NODE_PUT:
     case OP_NODE_OPEN:
@@ -366,6 +368,10 @@ static void put_done(struct gateway *g, const struct service_reply *in,
     case OP_SESSION_LIST:
         reply->sessions = in->sessions;
         break;
+    case OP_WATCH_ADD:
+        reply->cursor = (struct watch_cursor){
+            .cell = in->cursor_cell, .revision = in->revision, .index = WHOLE_REVISION};
+        break;
     case OP_LOCK_CHECK:
         reply->valid = in->valid;
         break;
@@ -401,7 +407,6 @@ static void put_done(struct gateway *g, const struct service_reply *in,
     case OP_LOCK_RELEASE:
     case OP_LOCK_CANCEL:
     case OP_NODE_CLOSE:
-    case OP_WATCH_ADD:
     case OP_WATCH_REMOVE:
     case OP_CACHE_ACK:
     case OP_NONE:

@@ -58,7 +58,7 @@ void gateway_hide_status(struct wire_reply *reply);
 
 /* Translates an event for a client whose port has this principal.  The result borrows from `in`
  * and, until the next event, from `g`.  The part `event` of a change depends only on in->change,
- * count, first_revision, content and old. */
+ * count, first_revision, content, old and cursor_cell. */
 void gateway_event(struct gateway *g, const struct service_event *in, const char *principal,
                    struct wire_notification *ret_notification);
 

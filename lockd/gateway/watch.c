@@ -43,6 +43,8 @@ void gateway_take_watches(struct gateway *g, const struct wire_request *in,
             .content = w->content,
             .old = w->old,
             .each = w->each,
+            .has_cursor = w->has_cursor,
+            .cursor = w->cursor,
         };
     }
     out->watches = g->watches;
@@ -93,6 +95,12 @@ static bool gives_old(const struct lease_event *e)
             (e->change == LEASE_WRITTEN || e->change == LEASE_DELETED));
 }
 
+static struct watch_cursor cursor_of(const struct service_event *in)
+{
+    return (struct watch_cursor){
+        .cell = in->cursor_cell, .revision = in->revision, .index = in->cursor_index};
+}
+
 static struct wire_event event_of(struct gateway *g, const struct service_event *in)
 {
     const struct lease_event *e = in->change;
@@ -121,6 +129,7 @@ static struct wire_event event_of(struct gateway *g, const struct service_event 
         .has_old = in->old && e->has_old,
         .old = service_wire_text(e->old),
         .principal = service_wire_text(e->principal),
+        .cursor = cursor_of(in),
     };
 }
 
@@ -153,7 +162,8 @@ void gateway_event(struct gateway *g, const struct service_event *in, const char
     case SERVICE_EVENT_GAP:
         n->notice = WIRE_WATCH_EVENT;
         n->watch = in->watch;
-        n->event = (struct wire_event){.change = WIRE_GAP, .revision = in->revision};
+        n->event = (struct wire_event){
+            .change = WIRE_GAP, .revision = in->revision, .cursor = cursor_of(in)};
         if (in->top.size > 0) {
             n->event.name = gateway_name(g, in->top, g->names[0]);
         }
@@ -161,6 +171,7 @@ void gateway_event(struct gateway *g, const struct service_event *in, const char
     case SERVICE_EVENT_PROGRESS:
         n->notice = WIRE_WATCH_PROGRESS;
         n->revision = in->revision;
+        n->cursor = cursor_of(in);
         break;
     case SERVICE_EVENT_END:
         n->notice = WIRE_WATCH_END;

@@ -43,7 +43,7 @@ static bool same_event(const struct service_event *a, const struct service_event
 {
     return a->change == b->change && a->count == b->count &&
            a->first_revision == b->first_revision && a->content == b->content &&
-           a->old == b->old;
+           a->old == b->old && a->cursor_cell == b->cursor_cell;
 }
 
 /* Sets a change once for all its receivers.  Their events are adjacent. */

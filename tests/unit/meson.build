@@ -28,7 +28,7 @@ foreach unit : [
   ['lockd/core', [service_lib, lease_lib, paxos_lib],
    ['access', 'backlog', 'cache', 'cache_bounds', 'cache_commands', 'cache_lease', 'cache_model',
     'credentials', 'delay', 'ending', 'exceeded', 'first_admin', 'group', 'group_cache',
-    'ephemeral', 'forward', 'group_watch', 'map_check',
+    'ephemeral', 'forward', 'group_watch', 'leader', 'map_check', 'watch_cursor',
     'group_times',
     'level', 'limits', 'lock', 'open', 'operators', 'overview', 'ownership',
     'queue', 'quota', 'service', 'session', 'session_list', 'twophase', 'twophase_others',

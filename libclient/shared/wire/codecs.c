@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * codecs.c -- the JSON forms that requests and replies share: the strings of enums, the key of a
- * session, a ticket, and a cursor in a snapshot.
+ * session, a ticket, and the cursors of snapshots and watches.
  */
 #include "libclient/shared/wire/fields.h"
 
@@ -126,4 +126,49 @@ const struct wire_codec wire_snapshot_cursor_codec = {
     .print = print_cursor,
     .parse = parse_cursor,
     .schema = "{\"type\":\"string\",\"pattern\":\"^([0-9a-f]{2}){0,32}$\"}",
+};
+
+/* --------------------------------------------------------- cursors of watches */
+
+/* The cell, the revision and the index, in 16 hexadecimal digits each.  "" is no cursor. */
+enum { WATCH_CURSOR_PARTS = 3, WATCH_CURSOR_DIGITS = WATCH_CURSOR_PARTS * HEX_U64_DIGITS };
+
+static void print_watch_cursor(struct wire_buffer *b, const struct wire_field *field,
+                               const void *record)
+{
+    const struct watch_cursor *cursor = wire_at(record, field->member);
+    const uint64_t parts[WATCH_CURSOR_PARTS] = {cursor->cell, cursor->revision, cursor->index};
+    char digits[WATCH_CURSOR_DIGITS];
+    for (size_t i = 0; i < WATCH_CURSOR_PARTS; i++) {
+        hex_encode_u64(parts[i], digits + i * HEX_U64_DIGITS);
+    }
+    wire_put_plain_string(b, wire_text_of(digits, cursor->cell == 0 ? 0 : sizeof digits));
+}
+
+static bool parse_watch_cursor(const struct wire_value *value, const struct wire_field *field,
+                               void *record)
+{
+    struct wire_text text;
+    uint64_t parts[WATCH_CURSOR_PARTS] = {0};
+    if (!wire_json_text(value, &text) || (text.size != 0 && text.size != WATCH_CURSOR_DIGITS)) {
+        return false;
+    }
+    for (size_t i = 0; i < text.size / HEX_U64_DIGITS; i++) {
+        if (!wire_hex_decode(wire_text_of(text.data + i * HEX_U64_DIGITS, HEX_U64_DIGITS),
+                             &parts[i])) {
+            return false;
+        }
+    }
+    *(struct watch_cursor *)wire_at(record, field->member) =
+        (struct watch_cursor){.cell = parts[0], .revision = parts[1], .index = (uint32_t)parts[2]};
+    /* Revision 0 has no changes, so a cursor can't be within it. */
+    return text.size == 0 || (parts[0] != 0 && parts[1] <= WIRE_NUMBER_MAX &&
+                              parts[2] <= WHOLE_REVISION &&
+                              (parts[1] > 0 || parts[2] == WHOLE_REVISION));
+}
+
+const struct wire_codec wire_watch_cursor_codec = {
+    .print = print_watch_cursor,
+    .parse = parse_watch_cursor,
+    .schema = "{\"type\":\"string\",\"pattern\":\"^([0-9a-f]{48})?$\"}",
 };

@@ -211,6 +211,11 @@ struct wire_table {
 #define WIRE_INCLUDE(table_, name_, presence_, ...)                                            \
     WIRE_ROW(INLINE, name_, presence_, __VA_ARGS__, .table = &(table_))
 
+/* The record's `cursor` of a watch, in what the server sends. */
+#define WIRE_CURSOR(doc_)                                                                      \
+    WIRE_FIELD(CUSTOM, cursor, "cursor", OPTIONAL, doc_, .codec = &wire_watch_cursor_codec,    \
+               WIRE_WITH(cursor.cell))
+
 /* A type for the rows above: an enum wire_mode. */
 #define WIRE_FIELD_MODE WIRE_FIELD_ENUM, .words = &wire_modes
 
@@ -308,6 +313,7 @@ extern const struct wire_codec wire_session_key_codec;
 extern const struct wire_codec wire_ticket_codec; /* struct wire_ticket. */
 /* struct wire_snapshot_cursor, of at least the row's `min` bytes. */
 extern const struct wire_codec wire_snapshot_cursor_codec;
+extern const struct wire_codec wire_watch_cursor_codec; /* struct watch_cursor. */
 
 extern const struct wire_table wire_text_table; /* The elements of a list of strings. */
 

@@ -149,7 +149,8 @@ WIRE_HOT_TABLE(static, wire_event_table,
         WIRE_FIELD(TEXT, name, "name", LENIENT,
                    "The node's name.  A gap has one only after a migration: the top-level name.",
                    .print_when = has_name, .parse_when = is_known),
-        WIRE_INCLUDE(event_node, "node_kind", REQUIRED, "The changed node.", .when = has_node)));
+        WIRE_INCLUDE(event_node, "node_kind", REQUIRED, "The changed node.", .when = has_node),
+        WIRE_CURSOR("If the watch has a cursor: the one that resumes it after this event.")));
 #undef WIRE_RECORD
 
 /* ------------------------------------------------------------- notifications */
@@ -176,7 +177,8 @@ static const struct wire_table watch_event = {
 static const struct wire_table watch_progress = {
     .doc = "Reports how far the watches of a quiet connection have come.",
     WIRE_ROWS(WIRE_FIELD(NUMBER, revision, "revision", REQUIRED,
-                         "The connection has received all events up to this revision.")),
+                         "The connection has received all events up to this revision."),
+              WIRE_CURSOR("The new cursor of all watches that the connection has set.")),
 };
 
 static const struct wire_table watch_end = {

@@ -20,4 +20,7 @@ extern const struct wire_table wire_stat_table, wire_child_table, wire_result_ta
 extern const struct wire_table wire_status_table, wire_quota_table, wire_overview_table,
     wire_sessions_table;
 
+/* The members of an error that tell a client how to continue; see retry.c. */
+extern const struct wire_table wire_retry_table;
+
 #endif

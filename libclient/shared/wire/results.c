@@ -161,14 +161,18 @@ const struct wire_table wire_error_data_table = WIRE_TABLE(
                "The index, from 0, of the condition or operation that caused the error.",
                WIRE_WITH(refused_part.size)),
     WIRE_INCLUDE(directions, "cell", LENIENT, "Directions to another cell of the group."),
-    ENDPOINTS("`cell` or `bind`"));
+    ENDPOINTS("`cell` or `bind`"),
+    WIRE_INCLUDE(wire_retry_table, "retry", UNPARSED, "How the client should continue."));
 
 /* --------------------------------------------------------------------- nodes */
 
 WIRE_HOT_TABLE(static, node_get,
     WIRE_ROWS(WIRE_FIELD(CONTENT, content, "content", REQUIRED, "The content.",
                          WIRE_FLAG(has_content)),
-              STAT, READ_LEVEL, POSITION_AND_GROUP));
+              STAT, READ_LEVEL, POSITION_AND_GROUP,
+              WIRE_FIELD(NUMBER, token, "leader", OPTIONAL,
+                         "If requested: the fencing token of the leader, whose value is the "
+                         "content.")));
 
 WIRE_HOT_TABLE(static, node_stat,
     WIRE_ROWS(STAT, READ_LEVEL, POSITION_AND_GROUP,
@@ -243,6 +247,9 @@ static const struct wire_table session_list =
     WIRE_TABLE(WIRE_FIELD(INLINE, sessions, "sessions", REQUIRED, "One page of sessions.",
                           .table = &wire_sessions_table, .by_pointer = true),
                POSITION_AND_GROUP);
+
+static const struct wire_table watch_add = WIRE_TABLE(
+    POSITION_AND_GROUP, WIRE_CURSOR("The first cursor of the watches that start now."));
 
 static const struct wire_table cache_begin =
     WIRE_TABLE(WIRE_FIELD(NUMBER, cache_number, "number", REQUIRED,
@@ -380,7 +387,7 @@ const struct wire_table *wire_method_result(enum operation method)
         [OP_LOCK_LIST] = &lock_list,
         [OP_LOCK_RELEASE] = &only_position,
         [OP_LOCK_CANCEL] = &only_position,
-        [OP_WATCH_ADD] = &only_position,
+        [OP_WATCH_ADD] = &watch_add,
         [OP_WATCH_REMOVE] = &only_position,
         [OP_CELL_STATUS] = &cell_status,
         [OP_CELL_OVERVIEW] = &cell_overview,

@@ -15,6 +15,7 @@
 #define LIBCLIENT_SHARED_WIRE_WIRE_H
 
 #include "lease/api/reports.h"
+#include "lease/api/watch_cursor.h"
 #include "libclient/shared/wire/names.h"
 
 #include <stdbool.h>
@@ -132,7 +133,7 @@ struct wire_condition {
 };
 
 /* An element of `watches` in watch.add: {"watch":1,"name":...} and optionally "scope" (default
- * node), "kinds" (a list of words; default all), "from", "if_instance", "content",
+ * node), "kinds" (a list of words; default all), "from", "cursor", "if_instance", "content",
  * "old_content" and "each" (default false). */
 struct wire_watch {
     uint64_t watch;
@@ -142,7 +143,9 @@ struct wire_watch {
     uint64_t from;        /* WIRE_ANY: from now on. */
     uint64_t if_instance; /* WIRE_ANY: any. */
     bool content, old;
-    bool each; /* Changes are never coalesced. */
+    bool each;       /* Changes are never coalesced. */
+    bool has_cursor; /* Events carry cursors.  Unless `cursor` is empty, it replaces `from`. */
+    struct watch_cursor cursor;
 };
 
 /* A position in a snapshot.  In JSON each byte is two hexadecimal digits. */
@@ -196,6 +199,7 @@ struct wire_request {
 
     /* SESSION_OPEN: the session has a cache.  In a read: the session caches the answer. */
     bool cache;
+    bool leader;           /* NODE_GET: also report the leader of this election. */
     uint64_t cache_number; /* CACHE_ACK: the last invalidation that is done. */
 
     /* NODE_SET_ACL: the name of the ACL for each right; "" permits everyone.  A right whose `data`
@@ -427,7 +431,8 @@ struct wire_reply {
     /* NODE_GET_ACL: printed as `"acl":{"read":...,"write":...,"change":...}`. */
     bool has_acl;
     struct wire_text acl[WIRE_RIGHTS];
-    uint64_t token;                /* LOCK_ACQUIRE. */
+    struct watch_cursor cursor;    /* WATCH_ADD: for the watches that start now. */
+    uint64_t token;                /* LOCK_ACQUIRE.  NODE_GET: the member `leader`. */
     struct wire_text sequencer;    /* LOCK_ACQUIRE: "NAME:MODE:TOKEN". */
     const struct wire_lock *locks; /* LOCK_LIST: one lock with a name, a page without. */
     uint32_t locks_count;
@@ -517,6 +522,7 @@ struct wire_event {
     bool has_old;
     struct wire_text old;
     struct wire_text principal; /* Printed unless empty. */
+    struct watch_cursor cursor; /* After this event, if the watch requested cursors. */
 };
 
 struct wire_notification {
@@ -524,6 +530,8 @@ struct wire_notification {
     uint64_t watch;          /* EVENT. */
     struct wire_event event; /* EVENT. */
     uint64_t revision;       /* PROGRESS. */
+    /* PROGRESS: for all watches of the connection, unless one of them may be further. */
+    struct watch_cursor cursor;
     struct wire_text master; /* END: the master's address for clients, or empty. */
     uint64_t master_id;
     uint64_t session;              /* INVALIDATE: public id; in JSON 16 hexadecimal digits. */

@@ -66,6 +66,8 @@ void notify_gap(struct service *s, struct watch *w, uint64_t revision)
                                .kind = SERVICE_EVENT_GAP,
                                .watch = w->id,
                                .revision = revision,
+                               .cursor_cell = w->has_cursor ? s->cell_id : 0,
+                               .cursor_index = WHOLE_REVISION,
                            });
 }
 
@@ -261,6 +263,7 @@ static void notify_watch(struct service *s, struct watcher *c, struct watch *w,
     struct service_event *last = c->coalesces ? coalescible(s, w, &change->event) : NULL;
     if (last != NULL) {
         last->revision = revision;
+        last->cursor_index = change->after.position.index;
         last->count++;
         all->ranges[w->last].newest = sent;
         return;
@@ -283,6 +286,8 @@ static void notify_watch(struct service *s, struct watcher *c, struct watch *w,
                                .count = 1,
                                .content = w->content,
                                .old = w->old,
+                               .cursor_cell = w->has_cursor ? s->cell_id : 0,
+                               .cursor_index = change->after.position.index,
                            });
     all->ranges[w->last] = (struct change_range){.newest = sent, .oldest = sent};
 }
@@ -342,9 +347,13 @@ static struct watcher *longest_quiet(const struct service *s)
 
 void notify_progress(struct service *s, const struct watcher *c, uint64_t revision)
 {
+    /* A client applies the cursor to all its watches, so none of them may be beyond it. */
+    const bool has_cursor = c->has_cursors && revision == s->watches->revision;
     event_add(s, &(struct service_event){.client = c->client,
                                          .kind = SERVICE_EVENT_PROGRESS,
-                                         .revision = revision});
+                                         .revision = revision,
+                                         .cursor_cell = has_cursor ? s->cell_id : 0,
+                                         .cursor_index = WHOLE_REVISION});
 }
 
 static void notify_quiet(struct service *s)

@@ -54,8 +54,6 @@ struct position {
     uint32_t index;
 };
 
-#define WHOLE_REVISION UINT32_MAX /* As an index: after all changes of the revision. */
-
 /* A position, and where to continue reading without a search. */
 struct cursor {
     struct position position;
@@ -115,6 +113,7 @@ struct watch {
     bool content : 1;
     bool old : 1;
     bool each : 1;
+    bool has_cursor : 1; /* Its events carry cursors. */
     bool ended : 1; /* The expected instance is gone, or it is `moved`. */
     bool moved : 1; /* It was sent MOVED, and is removed at the end of the turn. */
 };
@@ -152,6 +151,7 @@ struct watcher {
 
     struct watch *watches;
     uint32_t count;                   /* Of its watches. */
+    bool has_cursors;                 /* It has set a watch with a cursor. */
     bool mixed;                       /* Its watches may have different principals. */
     struct interest *detached[WALKS]; /* Its interests that each walk doesn't visit. */
 

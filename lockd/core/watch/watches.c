@@ -33,12 +33,14 @@ struct page_watch {
     uint64_t watch;
     uint64_t from;
     uint64_t if_instance;
+    uint32_t reported; /* The client already has this many changes of the revision after `from`. */
     uint16_t path_size;
     uint8_t scope;
     uint8_t watched; /* 0: removed before it was set. */
     bool content;
     bool old;
     bool each;
+    bool has_cursor;
 };
 
 struct watch_page {
@@ -73,6 +75,20 @@ static bool page_paths(struct service *s, const struct service_request *request,
     return true;
 }
 
+/* Sets where the watch resumes.  The cursor of another cell counts as a revision that this cell
+ * hasn't reached, so that the watch starts with a gap. */
+static void resume_at(const struct service *s, struct page_watch *w, struct watch_cursor cursor)
+{
+    if (cursor.cell != s->cell_id) {
+        w->from = LEASE_ANY - 1;
+    } else if (cursor.index == WHOLE_REVISION) {
+        w->from = cursor.revision;
+    } else {
+        w->from = cursor.revision - 1;
+        w->reported = cursor.index;
+    }
+}
+
 static void page_fill(const struct service *s, struct watch_page *page,
                       const struct service_request *request)
 {
@@ -93,7 +109,11 @@ static void page_fill(const struct service *s, struct watch_page *page,
             .content = from->content,
             .old = from->old,
             .each = from->each,
+            .has_cursor = from->has_cursor,
         };
+        if (from->cursor.cell != 0) {
+            resume_at(s, &page->watches[i], from->cursor);
+        }
         if (path.size > 0) {
             memcpy(paths, path.data, path.size);
         }
@@ -281,6 +301,8 @@ static uint64_t set_watch(struct service *s, const struct watch_page *page,
     w->content = from->content;
     w->old = from->old;
     w->each = from->each;
+    w->has_cursor = from->has_cursor;
+    c->has_cursors |= from->has_cursor;
     w->last = UINT32_MAX;
     w->rewinds = c->rewinds;
     w->start = w->seen_revision = start;
@@ -290,17 +312,23 @@ static uint64_t set_watch(struct service *s, const struct watch_page *page,
         return start;
     }
     w->ended = is_gone(s, from, path);
-    if (from->from != LEASE_ANY && from->from != start) {
+    /* A cursor within the next revision, which doesn't exist yet, can't be from this history. */
+    const bool is_ahead = from->reported > 0 && start == lease_position(s->state).revision;
+    if (from->from != LEASE_ANY && (from->from != start || is_ahead)) {
         notify_gap(s, w, start);
+    } else if (from->reported > 0) {
+        w->seen_revision = start + 1;
+        w->seen_index = from->reported;
     }
     return start;
 }
 
 /* LEASE_DENIED unless the client may read all names of the page that this cell serves.
  * LEASE_SEVERAL_TOP_NAMES: a watch would cover several cells.
+ * LEASE_MOVED: this cell doesn't serve `*ret_path`, the name of a watch with a cursor.
  * Subtracts its cost from `*acl_work`. */
 static enum lease_rc page_check(struct service *s, const struct watch_page *page,
-                                int64_t *acl_work)
+                                int64_t *acl_work, struct bytes *ret_path)
 {
     const uint8_t *paths = (const uint8_t *)&page->watches[page->count];
     for (uint32_t i = 0; i < page->count; i++) {
@@ -312,6 +340,10 @@ static enum lease_rc page_check(struct service *s, const struct watch_page *page
         }
         if (watch_covers_all_cells(s, path, from->scope)) {
             return LEASE_SEVERAL_TOP_NAMES;
+        }
+        if (from->has_cursor && !group_serves(s, path)) {
+            *ret_path = path;
+            return LEASE_MOVED;
         }
         if (lease_has_no_acls(s->state) || !group_serves(s, path)) {
             continue;
@@ -334,14 +366,17 @@ static void set_page(struct service *s, const struct watch_page *page, int64_t *
                      SERVICE_LIMIT_WATCHES, s->config.watches_max);
         return;
     }
-    const enum lease_rc rc = page_check(s, page, acl_work);
+    struct bytes elsewhere = bytes_of(NULL, 0);
+    const enum lease_rc rc = page_check(s, page, acl_work, &elsewhere);
     if (rc != LEASE_OK) {
-        reply_from_state(s, page->client, page->tag, OP_WATCH_ADD, rc);
+        struct service_reply *reply =
+            reply_from_state(s, page->client, page->tag, OP_WATCH_ADD, rc);
+        reply->rc = rc == LEASE_MOVED ? group_direct(s, elsewhere, reply) : rc;
         return;
     }
     const uint64_t revision = lease_position(s->state).revision;
     uint64_t begins = revision;
-    bool from_now = false;
+    bool from_now = false, needs_cursor = false;
     const uint8_t *paths = (const uint8_t *)&page->watches[page->count];
     for (uint32_t i = 0; i < page->count; i++) {
         const struct page_watch *from = &page->watches[i];
@@ -349,11 +384,14 @@ static void set_page(struct service *s, const struct watch_page *page, int64_t *
             const uint64_t start = set_watch(s, page, from, bytes_of(paths, from->path_size));
             begins = start < begins ? start : begins;
             from_now |= from->from == LEASE_ANY;
+            needs_cursor |= from->from == LEASE_ANY && from->has_cursor;
         }
         paths += from->path_size;
     }
-    reply_from_state(s, page->client, page->tag, OP_WATCH_ADD, LEASE_OK)->revision =
-        from_now ? revision : begins;
+    struct service_reply *reply =
+        reply_from_state(s, page->client, page->tag, OP_WATCH_ADD, LEASE_OK);
+    reply->revision = from_now ? revision : begins;
+    reply->cursor_cell = needs_cursor ? s->cell_id : 0;
 }
 
 uint64_t watches_answer(struct service *s, uint64_t confirmed)

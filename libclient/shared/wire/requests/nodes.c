@@ -54,6 +54,9 @@ static bool check_read(struct wire_parse *p, const struct wire_value *params, vo
     if (r->cache && r->level != WIRE_LINEARIZABLE) {
         return wire_refuse(p, "\"cache\" requires the level \"linearizable\"");
     }
+    if (r->cache && r->leader) {
+        return wire_refuse(p, "\"leader\" can't be cached; watch the file instead");
+    }
     if (r->has_session && !r->cache) {
         return wire_refuse(p, "\"session\" is allowed in a read only if \"cache\" is true");
     }
@@ -62,7 +65,9 @@ static bool check_read(struct wire_parse *p, const struct wire_value *params, vo
 }
 
 WIRE_PARAMS(OP_NODE_GET, "Reads a file, or a directory that has content.", check_read,
-            PARAMS_CACHED_READ);
+    PARAMS_CACHED_READ,
+    WIRE_FIELD(BOOL, leader, "leader", OPTIONAL, "Also report the leader of this election.",
+               .not_in_operation = true));
 
 WIRE_PARAMS(OP_NODE_STAT, "Reads the metadata of a node.", check_read, PARAMS_CACHED_READ);
 

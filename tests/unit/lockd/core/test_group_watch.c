@@ -189,6 +189,51 @@ static void the_root_has_no_watch_of_its_children(void **state)
     end(w, &p);
 }
 
+static void a_watch_with_a_cursor_is_redirected_like_a_read(void **state)
+{
+    (void)state;
+    struct pair p = group_start(1);
+    struct watching *w = watching_new(p.east), *west = watching_new(p.west);
+    struct service_watch watch = watch_of(1, "/ls/g/d", SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ALL);
+    watch.has_cursor = true;
+    set_one(w, 0, 5, 1, &watch);
+    watch.cursor = (struct watch_cursor){
+        reply_to(p.east, 1)->cursor_cell, reply_to(p.east, 1)->revision, WHOLE_REVISION};
+    move(p.east, p.west);
+    expect_kinds(w, "1 moved");
+    assert_int_equal(w->received[0].event.cursor_cell, 0);
+
+    submit_watches(w, 0, 5, 2, &watch, 1);
+    settle(p.east);
+    assert_refused(p.east, 2, LEASE_MOVED);
+    assert_int_equal(answer_to(p.east, 2)->directions.cell, id_of(p.west));
+    expect_kinds(w, "");
+    assert_int_equal(watches_at(p.east), 0);
+    set_one(west, 0, 5, 3, &watch);
+    expect_kinds(west, "1 gap");
+    watching_free(w);
+    watching_free(west);
+}
+
+static void a_redirection_that_waits_for_events_keeps_its_endpoints(void **state)
+{
+    (void)state;
+    struct pair p = group_start(1);
+    struct watching *w = watching_new(p.east);
+    move(p.east, p.west);
+    watch_from(w, 1, "/ls/g/x", LEASE_ANY);
+    service_slow(p.east->replica[0].s, 5, true);
+    put(w, 0, 1, "/ls/g/x", "");
+    struct service_request read = about(OP_NODE_GET, "/ls/g/d/f");
+    read.client = 5;
+    assert_null(execute(p.east, &read));
+    service_slow(p.east->replica[0].s, 5, false);
+    put(w, 0, 2, "/ls/g/y", "");
+    assert_refused(p.east, read.tag, LEASE_MOVED);
+    assert_string_equal(answer_to(p.east, read.tag)->content, "w:1");
+    end(w, &p);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -197,6 +242,8 @@ int main(void)
         cmocka_unit_test(contents_are_withheld_after_a_move),
         cmocka_unit_test(a_gap_does_not_hide_a_move),
         cmocka_unit_test(a_new_map_concerns_missing_names),
+        cmocka_unit_test(a_watch_with_a_cursor_is_redirected_like_a_read),
+        cmocka_unit_test(a_redirection_that_waits_for_events_keeps_its_endpoints),
         cmocka_unit_test(the_root_has_no_watch_of_its_children),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

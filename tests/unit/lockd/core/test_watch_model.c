@@ -7,7 +7,7 @@
 
 #include "paxos/base/rng.h"
 
-enum { CLIENTS = 4, WATCHES = 6, HAPPENED_MAX = 1 << 16, STEPS = 400, SEEDS = 12 };
+enum { CLIENTS = 4, WATCHES = 6, HAPPENED_MAX = 1 << 16, STEPS = 400, SEEDS = 24 };
 
 struct happened {
     uint64_t revision;
@@ -23,6 +23,7 @@ struct model_watch {
     char path[16];
     uint64_t revision; /* All changes up to this revision were reported. */
     uint32_t next;     /* Index of the next change to check. */
+    struct watch_cursor cursor; /* The latest one, if the watch has requested cursors. */
 };
 
 struct pending_add {
@@ -30,6 +31,7 @@ struct pending_add {
     uint64_t client;
     struct service_watch asked;
     char path[16];
+    const struct model_watch *resumed; /* The watch whose cursor it has; NULL: none. */
 };
 
 struct model {
@@ -41,7 +43,8 @@ struct model {
     struct model_watch watches[CLIENTS][WATCHES];
     struct pending_add adds[64];
     uint32_t read; /* Number of the events that were checked. */
-    uint32_t gaps, joint, received, forced;
+    struct model_watch lost; /* As it was when its client disconnected. */
+    uint32_t gaps, joint, received, forced, resumed;
     uint64_t tokens[3];
     uint64_t acquiring[3];
 };
@@ -190,6 +193,8 @@ static void event_told(struct model *model, const struct received_event *t)
     }
     struct model_watch *m = &model->watches[e->client - 1][e->watch];
     assert_true(m->set);
+    assert_int_equal(e->cursor_cell != 0, m->asked.has_cursor);
+    m->cursor = (struct watch_cursor){e->cursor_cell, e->revision, e->cursor_index};
     if (e->kind == SERVICE_EVENT_GAP) {
         m->revision = e->revision;
         model->gaps++;
@@ -207,6 +212,9 @@ static void watch_set(struct model *model, const struct service_reply *reply)
             *m = (struct model_watch){.set = true, .asked = add->asked};
             memcpy(m->path, add->path, sizeof m->path);
             m->revision = add->asked.from == LEASE_ANY ? reply->revision : add->asked.from;
+            if (add->resumed != NULL) {
+                *m = *add->resumed;
+            }
             add->tag = 0;
             return;
         }
@@ -257,6 +265,7 @@ static void add_watch(struct model *model, uint32_t m)
     snprintf(name, sizeof name, "/ls/test%s%s", path[0] == '\0' ? "" : "/", path);
     add->client = 1 + rng_below(&model->rng, CLIENTS);
     add->tag = ++model->tag;
+    add->resumed = NULL;
     snprintf(add->path, sizeof add->path, "%s", path);
     add->asked = watch_of(rng_below(&model->rng, WATCHES), name,
                           (enum service_scope)(1 + rng_below(&model->rng, 3)),
@@ -265,6 +274,7 @@ static void add_watch(struct model *model, uint32_t m)
         add->asked.from = rng_below(&model->rng, head + 2);
     }
     add->asked.old = rng_below(&model->rng, 2) == 0;
+    add->asked.has_cursor = rng_below(&model->rng, 4) != 0;
     submit_watches(model->w, m, add->client, add->tag, &add->asked, 1);
 }
 
@@ -282,9 +292,8 @@ static void drop_watch(struct model *model, uint32_t m)
     }
 }
 
-static void forget_client(struct model *model, uint32_t m)
+static void forget_client(struct model *model, uint32_t m, uint64_t client)
 {
-    const uint64_t client = 1 + rng_below(&model->rng, CLIENTS);
     service_disconnected(model->w->cell->replica[m].s, client);
     for (uint32_t i = 0; i < WATCHES; i++) {
         model->watches[client - 1][i].set = false;
@@ -295,6 +304,29 @@ static void forget_client(struct model *model, uint32_t m)
         }
     }
     model->w->cell->replica[m].more = true;
+}
+
+/* A client disconnects, and resumes one of its watches from its cursor. */
+static void resume_watch(struct model *model, uint32_t m)
+{
+    const uint64_t client = 1 + rng_below(&model->rng, CLIENTS);
+    settle(model->w->cell);
+    model->lost = model->watches[client - 1][rng_below(&model->rng, WATCHES)];
+    if (!model->lost.set || model->lost.cursor.cell == 0) {
+        return;
+    }
+    forget_client(model, m, client);
+    char name[32];
+    const char *path = model->lost.path;
+    snprintf(name, sizeof name, "/ls/test%s%s", path[0] == '\0' ? "" : "/", path);
+    struct pending_add *add = &model->adds[0];
+    *add = (struct pending_add){
+        .tag = ++model->tag, .client = client, .asked = model->lost.asked, .resumed = &model->lost};
+    add->asked.name = bytes_of(name, strlen(name));
+    add->asked.cursor = model->lost.cursor;
+    submit_watches(model->w, m, client, add->tag, &add->asked, 1);
+    settle(model->w->cell);
+    model->resumed++;
 }
 
 static void ask_something(struct model *model, uint32_t m)
@@ -348,7 +380,9 @@ static void do_something(struct model *model, uint32_t m)
     } else if (chance < 75) {
         drop_watch(model, m);
     } else if (chance < 77) {
-        forget_client(model, m);
+        forget_client(model, m, 1 + rng_below(&model->rng, CLIENTS));
+    } else if (chance < 80) {
+        resume_watch(model, m);
     } else if (chance < 87) {
         service_slow(s, 1 + rng_below(&model->rng, CLIENTS), rng_below(&model->rng, 2) == 0);
         model->w->cell->replica[m].more = true;
@@ -418,14 +452,16 @@ static void random_watches(void **state)
     (void)state;
     struct model *model = calloc(1, sizeof *model);
     assert_non_null(model);
-    uint32_t received = 0, joint = 0, gaps = 0;
+    uint32_t received = 0, joint = 0, gaps = 0, resumed = 0;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         run(seed, model);
         received += model->received;
         joint += model->joint;
         gaps += model->gaps;
+        resumed += model->resumed;
     }
-    assert_true(received > 10000 && joint > 100 && gaps > 10);
+    print_message("# %u resumed\n", resumed);
+    assert_true(received > 10000 && joint > 100 && gaps > 10 && resumed > 20);
     free(model);
 }
 

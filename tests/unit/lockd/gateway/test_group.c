@@ -31,10 +31,10 @@ static const struct {
 } replies[] = {
     {{.op = OP_NODE_GET, REFUSED(LEASE_MOVED), .directions = &moved},
      "\"cell\":\"00000000000000ab\",\"group_epoch\":7,"
-     "\"ticket\":\"000000000000000100000000000000ff\"}"},
+     "\"ticket\":\"000000000000000100000000000000ff\",\"retry\":\"new\","},
     {{.op = OP_NODE_GET, REFUSED(LEASE_MOVED), .directions = &moved}, "the cell west of"},
     {{.op = OP_LOCK_ACQUIRE, REFUSED(LEASE_PAUSED), .directions = &unbound, .retry_ms = 10},
-     "\"retry_ms\":10,\"bind\":\"00000000000000ab\",\"group_epoch\":7}"},
+     "\"retry_ms\":10,\"bind\":\"00000000000000ab\",\"group_epoch\":7,\"retry\":\"same\"}"},
     {{.op = OP_NODE_PUT, REFUSED(LEASE_PAUSED), .directions = &sealed}, "`lockctl health --group`"},
     {{.op = OP_NODE_PUT, REFUSED(LEASE_PAUSED), .directions = &restored}, "`lockctl group add`"},
     {{.op = OP_NODE_TXN, REFUSED(LEASE_SEVERAL_TOP_NAMES)},
@@ -52,7 +52,7 @@ static const struct {
     {{.op = OP_GROUP_ORDER, .content = TEXT("\1\2\3")}, "{\"content_base64\":\"AQID\","},
     {{.op = OP_GROUP_QUERY, .outcome = SERVICE_BAD_ORDER}, "\"invalid_params\""},
     {{.op = OP_GROUP_TAKE, .outcome = SERVICE_NOT_POSSIBLE, .detail = "why"},
-     "\"why\",\"data\":{\"code\":\"not_possible\"}"},
+     "\"why\",\"data\":{\"code\":\"not_possible\","},
 };
 
 static const struct bytes names[] = {TEXT("d/f")};

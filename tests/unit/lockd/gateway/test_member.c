@@ -79,17 +79,17 @@ static void refusals(void **state)
     expect(
         *state, &reply,
         "\"error\":{\"code\":-32000,\"message\":\"this id was used before; take a higher one, "
-        "as ids are never used again\",\"data\":{\"code\":\"not_possible\"}}}");
+        "as ids are never used again\",\"data\":{\"code\":\"not_possible\",\"retry\":\"no\"}}}");
     reply.members_rc = PAXOS_CHANGING; /* A later retry can succeed. */
-    expect(*state, &reply, "\"data\":{\"code\":\"overloaded\"}");
+    expect(*state, &reply, "\"data\":{\"code\":\"overloaded\",\"retry\":\"same\"}");
     reply.outcome = SERVICE_REFUSED;
     reply.rc = LEASE_DENIED;
     expect(
         *state, &reply,
-        "\"data\":{\"code\":\"denied\"}}}"); /* These replies have no position of the state. */
+        "\"data\":{\"code\":\"denied\",\"retry\":\"no\"}}}"); /* Without a position. */
     reply.op = OP_CELL_BACKUP;
     reply.outcome = SERVICE_NO_STATE;
-    expect(*state, &reply, "\"data\":{\"code\":\"unavailable\"}");
+    expect(*state, &reply, "\"data\":{\"code\":\"unavailable\",\"retry\":\"same\",");
 }
 
 static void status(void **state)

@@ -193,7 +193,7 @@ static void refusals_name_part_place_and_node(void **state)
            "\"then\":[{\"op\":\"put\",\"name\":\"/ls/a/f\",\"content\":\"\"},"
            "{\"op\":\"delete\",\"name\":\"/ls/a/none\"}]",
            "\"message\":\"then[1], /ls/a/none: there is no such node\"", "\"code\":\"no_node\"",
-           "\"part\":\"then\",\"place\":1}");
+           "\"part\":\"then\",\"place\":1,");
     EXPECT(
         s,
         "\"if\":[{\"name\":\"/ls/a/f\",\"exists\":true},{\"name\":\"/ls/a/f\",\"exists\":true}]"
@@ -201,7 +201,7 @@ static void refusals_name_part_place_and_node(void **state)
         "\"else\":[{\"op\":\"get\",\"name\":\"/ls/a/y\"},"
         "{\"op\":\"put\",\"name\":\"/ls/a/d/f\",\"content\":\"\"}]",
         "\"message\":\"else[1], /ls/a/d/f: the directory that should hold it",
-        "\"part\":\"else\",\"place\":1}");
+        "\"part\":\"else\",\"place\":1,");
     EXPECT(s,
            "\"then\":[{\"op\":\"put\",\"name\":\"/ls/a/f\",\"content\":\"\","
            "\"if_held\":\"/ls/a/lock:exclusive:3\"}]",
@@ -338,7 +338,7 @@ static void refusals_name_the_limit(void **state)
                                    .places = 3};
     expect_reply(*state, &reply, "the lock has 3 places");
     expect_reply(*state, &reply, "\"code\":\"conflict\"");
-    expect_reply(*state, &reply, "\"places\":3}");
+    expect_reply(*state, &reply, "\"places\":3,");
     reply.places = 0;
     expect_reply(*state, &reply, "in use without places");
 

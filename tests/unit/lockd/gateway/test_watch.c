@@ -146,9 +146,9 @@ static void lock_delays(void **state)
                                   .left_ms = 1234,
                                   .holder = &failed};
     expect(*state, &reply, "\"code\":\"lock_delay\"");
-    expect(*state, &reply, ",\"left_ms\":1234,\"holder\":" FAILED "}}");
+    expect(*state, &reply, ",\"left_ms\":1234,\"holder\":" FAILED ",\"retry\":");
     reply.holder = NULL;
-    expect(*state, &reply, ",\"left_ms\":1234}}");
+    expect(*state, &reply, ",\"left_ms\":1234,\"retry\":");
 
     static const uint64_t left_ms[] = {1234};
     const struct service_lock lock = {.path = bytes_of("l", 1),

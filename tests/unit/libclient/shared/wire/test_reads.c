@@ -236,13 +236,15 @@ static void test_how_replies_look(void **state)
                            "\"write\":\"\",\"change\":\"c\"},\"level\":\"linearizable\"," END);
     reply = (struct wire_reply){
         .id = {"1", 1}, .method = OP_NODE_GET, .error = WIRE_NO_NODE, .has_position = true};
+#define ERROR_END                                                                              \
+    "\"epoch\":0,\"revision\":0,\"index\":[0,0],\"retry\":\"no\",\"final\":true}}}"
 #define NO_NODE                                                                                \
     "{\"jsonrpc\":\"2.0\",\"id\":1,\"error\":{\"code\":-32000,\"message\":"                    \
     "\"there is no such node\",\"data\":{\"code\":\"no_node\","
-    assert_printed(&reply, NO_NODE END "}");
+    assert_printed(&reply, NO_NODE ERROR_END);
     reply.cached = true;
     reply.cache_number = 7;
-    assert_printed(&reply, NO_NODE "\"level\":\"linearizable\",\"cached\":7," END "}");
+    assert_printed(&reply, NO_NODE "\"level\":\"linearizable\",\"cached\":7," ERROR_END);
     reply = (struct wire_reply){.id = {"1", 1}, .method = OP_CACHE_BEGIN, .cache_ms = 3000};
     assert_printed(&reply, "{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":{\"number\":0,"
                            "\"cache_ms\":3000}}");

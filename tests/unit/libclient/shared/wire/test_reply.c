@@ -285,11 +285,49 @@ static void test_a_queue_that_is_too_long(void **state)
     wire_memory_free(&memory);
 }
 
+static void test_errors_say_how_to_continue(void **state)
+{
+    (void)state;
+#define STORED .has_position = true
+    static const struct {
+        struct wire_reply reply;
+        const char *advice;
+    } rows[] = {
+        {{.error = WIRE_INVALID_PARAMS}, "\"no\""},
+        {{.error = WIRE_NOT_MASTER}, "\"same\",\"reconnect\":true"},
+        {{.error = WIRE_UNAVAILABLE}, "\"same\",\"reconnect\":true"},
+        {{.error = WIRE_UNKNOWN_OUTCOME}, "\"same\",\"maybe_executed\":true"},
+        {{.error = WIRE_UNKNOWN_OUTCOME, STORED}, "\"no\",\"maybe_executed\":true"},
+        {{.error = WIRE_OVERLOADED}, "\"same\""},
+        {{.error = WIRE_OVERLOADED, STORED, .retry_ms = 5}, "\"same\""},
+        {{.error = WIRE_OVERLOADED, STORED}, "\"no\",\"final\":true"},
+        {{.error = WIRE_TOO_OLD}, "\"same\""},
+        {{.error = WIRE_PAUSED, STORED}, "\"same\""},
+        {{.error = WIRE_MOVED}, "\"new\""},
+        {{.error = WIRE_MOVED, STORED}, "\"new\",\"final\":true"},
+        {{.error = WIRE_MOVED, STORED, .method = OP_LOCK_CANCEL}, "\"no\",\"final\":true"},
+        {{.error = WIRE_LOCKED, STORED}, "\"no\",\"final\":true"},
+        {{.error = WIRE_DENIED, STORED}, "\"no\""},
+        {{.error = WIRE_SESSION_EXPIRED, STORED}, "\"no\""},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct wire_buffer b = {0};
+        struct wire_reply reply = rows[i].reply;
+        char end[64];
+        reply.id = text("1");
+        wire_print_reply(&b, &reply);
+        const size_t size = (size_t)snprintf(end, sizeof end, "\"retry\":%s}}}\n", rows[i].advice);
+        assert_text(wire_text_of(b.data + b.size - size, size), end);
+        wire_buffer_free(&b);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_replies_of_others),
         cmocka_unit_test(test_invalid_replies),
+        cmocka_unit_test(test_errors_say_how_to_continue),
         cmocka_unit_test(test_replies_of_sessions_and_locks),
         cmocka_unit_test(test_list_fits_into_a_line),
         cmocka_unit_test(test_a_page_that_is_too_long),
