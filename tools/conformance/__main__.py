@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests a client of lockd, in any language, against a scripted cell that fails in many ways.
 
-    python3 tools/conformance [--only TEXT] [--slow N] [--verbose] -- COMMAND [ARG]...
+    python3 tools/conformance [OPTION]... -- COMMAND [ARG]...
 
 Each scenario starts COMMAND once, with three replicas in LOCKD_ENDPOINTS.  COMMAND
 
@@ -12,9 +12,13 @@ Each scenario starts COMMAND once, with three replicas in LOCKD_ENDPOINTS.  COMM
 Other lines are ignored.  A client that runs a command under its lock can run job.sh, which prints
 both lines.
 
-The scenarios run side by side and take about two leases.  With a lease of 2 s, the result comes
-within 10 s.  The manual has more in reference/protocol/writing-a-client.md.
+The scenarios run side by side, and take about 25 s.  The scenarios that --can adds need more of
+the client, and set CONFORMANCE_TASK to the task that it must perform.  The manual describes these
+tasks in reference/protocol/writing-a-client.md.
 
+  --can LIST     add the scenarios for these abilities, separated by commas: cycles, cancel,
+                 watch, group
+  --all          add the scenarios for all abilities
   --list         print the names of the scenarios
   --only TEXT    play only those with this text in their names
   --slow N       for a slow or busy machine: multiply all time limits but the lease by N (1 to 100)
@@ -39,8 +43,8 @@ import time
 from typing import NoReturn, Sequence
 
 from report import print_outcome, print_summary
-from scenarios import SCENARIOS, Scenario
-from trial import Misbehaved, Trial
+from scenarios import ABILITIES, SCENARIOS, needed
+from trial import Scenario, Trial
 
 USAGE = 64
 SLOW_MAX = 100
@@ -59,6 +63,8 @@ def parse(arguments: Sequence[str]) -> tuple[argparse.Namespace, list[str]]:
     parser.add_argument("--help", "-h", action="store_true")
     parser.add_argument("--list", action="store_true")
     parser.add_argument("--verbose", action="store_true")
+    parser.add_argument("--all", action="store_true")
+    parser.add_argument("--can", metavar="LIST", action="append", default=[])
     parser.add_argument("--only", metavar="TEXT", default="")
     parser.add_argument("--slow", metavar="N", default="1")
     options, others = parser.parse_known_args(arguments[:at])
@@ -71,25 +77,26 @@ def parse(arguments: Sequence[str]) -> tuple[argparse.Namespace, list[str]]:
         parser.error(f'there is no program "{command[0]}"')
     if options.slow not in map(str, range(1, SLOW_MAX + 1)):
         parser.error(f"--slow takes a whole number from 1 to {SLOW_MAX}")
-    options.scenarios = [entry for entry in SCENARIOS if options.only in entry.name]
-    if not options.scenarios:
-        parser.error(f'no scenario has "{options.only}" in its name; --list prints them')
+    options.scenarios, options.left_out = choose(parser, options)
     return options, command
 
 
-async def play(scenario: Scenario, trial: Trial) -> str | None:
-    """Returns why the client failed, or None."""
-    try:
-        await scenario.play(trial)
-        return None
-    except Misbehaved as reason:
-        return str(reason)
-    finally:
-        await trial.stop()
+def choose(parser: Parser, options: argparse.Namespace) -> tuple[list[Scenario], list[Scenario]]:
+    """Returns the scenarios to play, and those that need further abilities."""
+    abilities = {word for words in options.can for word in words.split(",")}
+    for word in sorted(abilities.difference(ABILITIES)):
+        parser.error(f'unknown ability "{word}"; --can takes {", ".join(ABILITIES)}')
+    named = [entry for entry in SCENARIOS if options.only in entry.name]
+    if not named:
+        parser.error(f'no scenario has "{options.only}" in its name; --list --all prints them')
+    chosen = [entry for entry in named if options.all or entry.needs <= abilities]
+    if not chosen:
+        parser.error(f'the scenario "{named[0].name}" needs --can {needed(named[:1])}')
+    return chosen, [entry for entry in named if entry not in chosen]
 
 
-async def play_all(scenarios: Sequence[Scenario], command: Sequence[str], slow: int,
-                   verbose: bool) -> bool:
+async def play_all(scenarios: Sequence[Scenario], left_out: Sequence[Scenario],
+                   command: Sequence[str], slow: int, verbose: bool) -> bool:
     """Returns whether all scenarios passed."""
     # Clients that start at the same time would delay each other.
     starts = asyncio.Semaphore(os.cpu_count() or 1)
@@ -98,8 +105,8 @@ async def play_all(scenarios: Sequence[Scenario], command: Sequence[str], slow: 
     # A client that fails without any fault would fail the other scenarios, too.
     first = int(scenarios[0] is SCENARIOS[0])
     for group in (scenarios[:first], scenarios[first:]):
-        trials = [Trial(command, starts, slow) for _ in group]
-        running = [asyncio.ensure_future(play(*pair)) for pair in zip(group, trials)]
+        trials = [Trial(scenario, command, starts, slow) for scenario in group]
+        running = [asyncio.ensure_future(trial.run()) for trial in trials]
         try:
             for scenario, trial, outcome in zip(group, trials, running):
                 reason = await outcome
@@ -111,14 +118,14 @@ async def play_all(scenarios: Sequence[Scenario], command: Sequence[str], slow: 
             await asyncio.gather(*running, return_exceptions=True)
         if SCENARIOS[0] in failed:
             break
-    print_summary(failed, scenarios, time.monotonic() - began, verbose)
+    print_summary(failed, scenarios, left_out, time.monotonic() - began, verbose)
     return not failed
 
 
 async def run(options: argparse.Namespace, command: Sequence[str]) -> int:
     """Returns the exit status; a signal ends all clients, too."""
     task = asyncio.ensure_future(
-        play_all(options.scenarios, command, int(options.slow), options.verbose))
+        play_all(options.scenarios, options.left_out, command, int(options.slow), options.verbose))
     signals: list[int] = []
 
     def stop(number: int) -> None:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""cell.py -- the state of the scripted cell: its master, sessions and locks.
+"""cell.py -- the state of a scripted cell: its master, sessions and locks.
 
 It decides like a real cell: sessions end when their leases do, each command of a session is
 executed at most once, and a lock passes to the next waiter.  There are no files: each name is a
@@ -9,72 +9,43 @@ lock.  All replicas share this state; the scenario says which of them is the mas
 from __future__ import annotations
 
 import asyncio
-import dataclasses
+import collections
 import itertools
 import re
 import secrets
-from typing import Callable
+from typing import TYPE_CHECKING, Callable
 
 from protocol import Members, Refused, Request
+from records import Claim, Lock, Reply, Session
+from watches import Listener, Watches
+
+if TYPE_CHECKING:
+    from group import Group
 
 NAME = "scripted"
+EPOCH_STEP = 65537
 LEASE_MS_DEFAULT = 12000
-
-Reply = Callable[[Members], None]
-
-
-@dataclasses.dataclass(eq=False)
-class Claim:
-    """A holder of a lock or, while `reply` is set, a waiter."""
-
-    session: Session
-    request: int
-    handle: object
-    name: str
-    mode: str
-    reply: Reply | None = None
-    timer: asyncio.TimerHandle | None = None
-
-
-@dataclasses.dataclass(eq=False)
-class Session:
-    key: str
-    lease: float  # In seconds.
-    forgotten: bool = False  # The next request gets session_expired.
-    timer: asyncio.TimerHandle | None = None
-    outcomes: dict[int, Members] = dataclasses.field(default_factory=dict)
-    acked: list[list[int]] = dataclasses.field(default_factory=list)
-    # session.open and all KeepAlives that were executed.
-    renewals: list[Request] = dataclasses.field(default_factory=list)
-
-    @property
-    def id(self) -> str:
-        return self.key.partition("-")[0]
-
-    def renewed_at(self) -> float:
-        """When the last request arrived whose answer has renewed the client's lease."""
-        return max((request.arrived for request in self.renewals if request.answered), default=0.0)
-
-
-@dataclasses.dataclass
-class Lock:
-    holder: Claim | None = None
-    token: int = 0
-    queue: list[Claim] = dataclasses.field(default_factory=list)
-
-    def claims(self) -> list[Claim]:
-        return ([self.holder] if self.holder else []) + self.queue
+OUTCOMES_MAX = 256  # Unacknowledged ones, in a session.
 
 
 class Cell:
     """`freed` is called with the token, and why, when a holder has lost or released its lock."""
 
-    def __init__(self, freed: Callable[[int, str], None]) -> None:
+    def __init__(self, freed: Callable[[int, str], None], name: str = NAME) -> None:
         self.loop = asyncio.get_running_loop()
         self.freed = freed
+        self.elected: Callable[[], None] = lambda: None  # Called when the master has changed.
+        self.name = name
+        self.id = secrets.token_hex(8)
+        self.group: Group | None = None
+        self.watches = Watches(self)
+        self.deposed = False  # Its master has no majority: it answers only about itself.
+        self.lease_ms = 0  # If it is set, the lease that new sessions get, whatever they request.
+        self.calls: collections.Counter[str] = collections.Counter()  # Requests, by method.
+        self.outcomes_full = False  # A command was refused because of OUTCOMES_MAX.
         self.addresses: list[str] = []
         self.master = 1  # The number of a replica; 0: none.
-        self.epoch = 65537
+        self.epoch = EPOCH_STEP
         self.revision = 0
         self.slots = itertools.count(2)
         self.index = [1, 1]
@@ -107,7 +78,9 @@ class Cell:
         for session in self.sessions.values():
             self._renew(session, stopped=master == 0)
         if master != 0:
-            self.epoch += 65537
+            self.epoch += EPOCH_STEP
+        self.watches.end(self._master())
+        self.elected()
 
     def forget_sessions(self) -> None:
         """Each session ends when its next request arrives."""
@@ -116,16 +89,18 @@ class Cell:
 
     # ------------------------------------------------------------------- serving
 
-    def serve(self, replica: int, request: Request, reply: Reply) -> None:
-        """Calls `reply` at once, or when an acquire has ended."""
+    def serve(self, replica: int, request: Request, reply: Reply, listener: Listener) -> None:
+        """Calls `reply` at once, or when an acquire has ended.  `listener` is the connection."""
+        self.calls[request.method] += 1
         try:
-            answer = self._execute(replica, request, reply)
+            answer = self._execute(replica, request, reply, listener)
         except Refused as refusal:
             answer = refusal.members()
         if answer is not None:
             reply(answer)
 
-    def _execute(self, replica: int, request: Request, reply: Reply) -> Members | None:
+    def _execute(self, replica: int, request: Request, reply: Reply,
+                 listener: Listener) -> Members | None:
         if request.method == "cell.status":
             return {"result": self._status(replica)}
         if request.method == "client.identify":
@@ -133,67 +108,128 @@ class Cell:
         if replica != self.master:
             if self.master == 0:
                 raise Refused("unavailable")
-            raise Refused("not_master", master=self.addresses[self.master - 1],
-                          master_id=self.master)
+            raise Refused("not_master", **self._master())
+        if self.deposed:
+            return None
         if "name" in request.params:
-            request.params["name"] = _full(request.params["name"])
-        if request.method == "session.open":
-            return self._open(request)
-        if request.method == "lock.check":
-            name, _, token = request.params["sequencer"].rsplit(":", 2)
-            lock = self.locks.get(_full(name), Lock())
-            valid = lock.holder is not None and lock.token == int(token)
-            return self._result(valid=valid, level="linearizable")
+            request.params["name"] = self.full_name(request.params["name"])
+        if request.method.startswith("watch."):
+            return self.watches.serve(request, listener)
+        sessionless = {"session.open": self._open, "lock.check": self._check,
+                       "lock.list": self._list, "node.get": self._read, "node.stat": self._read,
+                       "group.take": self._take}
+        if request.method in sessionless:
+            return sessionless[request.method](request)
         session = self._session(request)
         if request.method == "session.keepalive":
             session.renewals.append(request)
             self._renew(session)
-            return self._result(lease_ms=round(session.lease * 1000))
+            bind = self.group.bind_request(self) if self.group else {}
+            return self.result(lease_ms=round(session.lease * 1000), **bind)
         return self._command(session, request, reply)
 
-    def _position(self) -> Members:
-        return {"epoch": self.epoch, "revision": self.revision, "index": self.index}
+    def full_name(self, name: str) -> str:
+        """The name as replies have it."""
+        own = self.group.names() if self.group else [self.name]
+        found = re.fullmatch(r"/ls/([^/]+)((/[^/\x00-\x1f]+)+)", name)
+        if found is None or found[1] not in ("local", *own) or len(found[2]) > 1025 or \
+                {".", ".."} & set(found[2].split("/")):
+            raise Refused("bad_name")
+        return f"/ls/{own[0]}{found[2]}"
 
-    def _result(self, **members: object) -> Members:
+    def route(self, session: Session | None = None) -> None:
+        """Raises `moved` or `paused` unless this cell serves the client's names."""
+        if self.group is not None:
+            self.group.route(self, session)
+
+    def _master(self) -> Members:
+        if self.master == 0:
+            return {}
+        return {"master_id": self.master, "master": self.addresses[self.master - 1]}
+
+    def _position(self) -> Members:
+        return {"epoch": self.epoch, "revision": self.revision, "index": self.index,
+                **({"group_epoch": self.group.epoch} if self.group else {})}
+
+    def result(self, **members: object) -> Members:
         return {"result": {**members, **self._position()}}
 
-    def _refused(self, code: str, message: str = "") -> Refused:
+    def refused(self, code: str, message: str = "", **data: object) -> Refused:
         """An error that the state has decided."""
-        return Refused(code, message, **self._position())
+        return Refused(code, message, **self._position(), **data)
 
     def is_held(self, token: int) -> bool:
         """Whether the client under test holds a lock under this token."""
         return any(lock.token == token and lock.holder is not None and
                    lock.holder.session is not self.other for lock in self.locks.values())
 
+    def claims(self) -> list[Claim]:
+        """The locks that the client under test holds or awaits."""
+        return [claim for lock in self.locks.values() for claim in lock.claims()
+                if claim.session is not self.other]
+
     def _status(self, replica: int) -> Members:
         counts = dict.fromkeys((
             "nodes", "content_bytes", "memory_bytes", "sessions", "locks_held", "locks_waiting",
             "locks_delayed", "opens", "watches", "history_bytes", "history_floor", "history_max",
             "cached", "held"), 0)
-        master = {"master_id": self.master, "master": self.addresses[self.master - 1]}
+        group = {"group": self.group.name, "group_epoch": self.group.epoch} if self.group else {}
         is_master = replica == self.master
         slot = self.index[0]
         return {
-            "version": "0", "cell": NAME, "cell_id": "5c21b7edce115c21", "replica": replica,
-            "role": "master" if is_master else "follower", "serving": is_master,
-            **(master if self.master else {}),
+            "version": "0", "cell": self.name, "cell_id": self.id, **group, "replica": replica,
+            "role": "master" if is_master else "follower", "serving": is_master, **self._master(),
             "epoch": self.epoch, "revision": self.revision, "slot_chosen": slot,
             "slot_applied": slot, "slot_last": slot, "slot_tables": 0, "log_first": 0, **counts,
-            "digest": "0000000000000000", "low_space": False, "level": 5, "members_number": 1,
+            "digest": "0000000000000000", "low_space": False, "level": 12, "members_number": 1,
             "members": [{"id": number, "peer": "127.0.0.1:1", "client": address, "heard": True,
                          "heard_ms_ago": 0} for number, address in enumerate(self.addresses, 1)]}
+
+    def _check(self, request: Request) -> Members:
+        name, _, token = request.params["sequencer"].rsplit(":", 2)
+        lock = self.locks.get(self.full_name(name), Lock())
+        self.route()
+        valid = lock.holder is not None and lock.token == int(token)
+        return self.result(valid=valid, level="linearizable")
+
+    def _list(self, request: Request) -> Members:
+        self.route()
+        name = request.params["name"]
+        lock = self.locks.get(name, Lock())
+        claims = [{"held": claim is lock.holder, "mode": claim.mode, "session": claim.session.id,
+                   "label": "", "handle": claim.handle, "since_ms": 0,
+                   **({"token": lock.token} if claim is lock.holder else {})}
+                  for claim in lock.claims()]
+        found = [{"name": name, "instance": 2, "claims": claims, "more": False}]
+        return self.result(locks=found if claims else [], more=False, level="linearizable")
+
+    def _read(self, request: Request) -> Members:
+        """The only nodes are the top-level directories and a group's map."""
+        if self.group is None or request.params["name"] != self.full_name("/ls/local/.group"):
+            self.route()
+            if request.method == "node.get" or request.params["name"].count("/") > 3:
+                raise self.refused("no_node")
+            return self.result(stat=_stat("directory", children=1), level="linearizable")
+        content = self.group.map()
+        return self.result(**({"content": content} if request.method == "node.get" else {}),
+                           stat=_stat("file", size=len(content)), level="linearizable")
+
+    def _take(self, request: Request) -> Members:
+        if self.group is None:
+            raise Refused("not_possible")
+        self.group.take(self, request.params["ticket"])
+        return self.result()
 
     # ------------------------------------------------------------------ sessions
 
     def _open(self, request: Request) -> Members:
         key = f"{secrets.token_hex(8)}-{secrets.token_hex(16)}"
-        lease_ms = request.params.get("lease_ms", LEASE_MS_DEFAULT)
+        lease_ms = self.lease_ms or request.params.get("lease_ms", LEASE_MS_DEFAULT)
         session = self.sessions[key] = Session(key, lease_ms / 1000, renewals=[request])
         self.opened.append(session)
         self._renew(session)
         self.index = [next(self.slots), 1]
-        return self._result(session=key, session_id=session.id, lease_ms=lease_ms)
+        return self.result(session=key, session_id=session.id, lease_ms=lease_ms)
 
     def _session(self, request: Request) -> Session:
         key = request.params["session"]
@@ -203,8 +239,8 @@ class Cell:
         elif session is not None:
             return session
         if any(other.id == key.partition("-")[0] for other in self.sessions.values()):
-            raise self._refused("denied")
-        raise self._refused("session_expired")
+            raise self.refused("denied")
+        raise self.refused("session_expired")
 
     def _renew(self, session: Session, stopped: bool = False) -> None:
         if session.timer is not None:
@@ -219,7 +255,7 @@ class Cell:
             session.timer.cancel()
         for lock in self.locks.values():
             for claim in [claim for claim in lock.claims() if claim.session is session]:
-                self._answer(claim, self._refused("session_expired").members())
+                self._answer(claim, self.refused("session_expired").members())
                 self._remove(lock, claim, why)
 
     # ------------------------------------------------------------------ commands
@@ -228,11 +264,9 @@ class Cell:
         """Executes a command at most once, and remembers its outcome."""
         self.acquires += request.method == "lock.acquire"
         number = request.params["request"]
-        floor, *ranges = request.params.get("ack", [0])
-        session.acked += [[1, floor], *ranges]
-        if any(first <= number <= last for first, last in session.acked):
-            raise self._refused("unknown_outcome",
-                                "the outcome of this request was acknowledged and forgotten")
+        session.acknowledge(*request.params.get("ack", [0]))
+        if session.is_acked(number):
+            raise self._forgotten()
         if number in session.outcomes:
             return self._again(session.outcomes[number])
         waiting = self._waiting(session, number)
@@ -241,15 +275,41 @@ class Cell:
             waiting.reply = reply
             return None
         self.index = [next(self.slots), 1]
-        command = {"session.close": self._close, "lock.acquire": self._acquire,
-                   "lock.release": self._release, "lock.cancel": self._cancel}[request.method]
+        if len(session.outcomes) >= OUTCOMES_MAX and request.method != "session.close":
+            self.outcomes_full = True
+            raise self.refused("overloaded", f"a session leaves at most {OUTCOMES_MAX} outcomes "
+                               'unacknowledged; not executed, acknowledge some with "ack"',
+                               retry_ms=1)
+        command = {"session.close": self._close, "session.bind": self._bind,
+                   "lock.acquire": self._acquire, "lock.release": self._release,
+                   "lock.cancel": self._cancel}[request.method]
         try:
+            if "name" in request.params:
+                self._admit(session, number)
             outcome = command(session, request, reply)
         except Refused as refusal:
+            if refusal.code == "paused":  # It isn't remembered.
+                raise
             outcome = refusal.members()
         if outcome is not None:
             session.outcomes[number] = outcome
         return outcome
+
+    def _admit(self, session: Session, number: int) -> None:
+        """Refuses a command on a node if the group does, or if it would overtake a refused one."""
+        is_blocked = session.blocker < number and not session.is_acked(session.blocker)
+        if not is_blocked:
+            session.blocker = number
+        self.route(session)
+        if is_blocked:
+            raise self.refused("paused", "a directory is moving to another cell of the group, or "
+                               "an earlier request of the session was paused; not executed, try "
+                               "again in a moment", retry_ms=10)
+        session.blocker = 0
+
+    def _forgotten(self) -> Refused:
+        return self.refused("unknown_outcome",
+                            "the outcome of this request was acknowledged and forgotten")
 
     def _again(self, outcome: Members) -> Members:
         """The first outcome, as the present master returns it."""
@@ -267,7 +327,12 @@ class Cell:
 
     def _close(self, session: Session, _request: Request, _reply: Reply) -> Members:
         self._end(session, "it had closed the session")
-        return self._result()
+        return self.result()
+
+    def _bind(self, session: Session, request: Request, _reply: Reply) -> Members:
+        params = request.params
+        session.partner = (params["cell"], params["partner"]) if "cell" in params else None
+        return self.result()
 
     def _acquire(self, session: Session, request: Request, reply: Reply) -> Members | None:
         params = request.params
@@ -279,13 +344,13 @@ class Cell:
         lock = self.locks[name]
         handle = params.get("handle", 0)
         if any(claim.session is session and claim.handle == handle for claim in lock.claims()):
-            raise self._refused("conflict")
+            raise self.refused("conflict")
         claim = Claim(session, params["request"], handle, name, params.get("mode", "exclusive"))
         if lock.holder is None:
             return self._grant(lock, claim)
         wait_ms = params.get("wait_ms")
         if wait_ms == 0:
-            raise self._refused("locked")
+            raise self.refused("locked")
         claim.reply = reply
         lock.queue.append(claim)
         self.revision += 1
@@ -299,24 +364,43 @@ class Cell:
         if holder is None or holder.session is not session or \
                 holder.handle != request.params.get("handle", 0) or \
                 lock.token != request.params["token"]:
-            raise self._refused("not_held")
+            raise self.refused("not_held")
         self._remove(lock, holder, "it had released the lock")
-        return self._result()
+        return self.result()
 
     def _cancel(self, session: Session, request: Request, _reply: Reply) -> Members:
         number = request.params["cancel"]
         waiting = self._waiting(session, number)
         if waiting is not None:
             self._give_up(waiting, "cancelled")
-        outcome = session.outcomes.setdefault(number, self._refused("cancelled").members())
-        return self._result() if "result" in outcome else outcome
+        elif session.is_acked(number):
+            raise self._forgotten()
+        outcome = session.outcomes.setdefault(number, self.refused("cancelled").members())
+        if "result" in outcome:
+            return self.result()
+        raise self.refused(outcome["error"]["data"]["code"], retry="no")
 
     # --------------------------------------------------------------------- locks
+
+    def hand_over(self, target: Cell, moved: Refused) -> None:
+        """Passes each held lock to its holder's partner in `target`, and redirects the waiters."""
+        partners = {(target.id, session.id): session for session in target.sessions.values()}
+        for name, lock in self.locks.items():
+            for claim in list(lock.queue):
+                self._end_wait(claim, moved)
+            if lock.holder is None:
+                continue
+            if lock.holder.session.partner in partners:
+                lock.holder.session = partners[lock.holder.session.partner]
+                target.locks[name] = lock
+            else:
+                self.freed(lock.token, "the lock had moved to a partner session that had ended")
+        self.locks = {}
 
     def _grant(self, lock: Lock, claim: Claim) -> Members:
         self.revision += 1
         lock.holder, lock.token = claim, self.revision
-        return self._result(token=lock.token, sequencer=f"{claim.name}:{claim.mode}:{lock.token}")
+        return self.result(token=lock.token, sequencer=f"{claim.name}:{claim.mode}:{lock.token}")
 
     def _answer(self, claim: Claim, answer: Members) -> None:
         """Answers an acquire that waits, if its connection is still that of a master."""
@@ -325,8 +409,11 @@ class Cell:
             reply(answer)
 
     def _give_up(self, claim: Claim, code: str) -> None:
+        self._end_wait(claim, self.refused(code))
+
+    def _end_wait(self, claim: Claim, refusal: Refused) -> None:
         """Ends the wait without the lock."""
-        outcome = claim.session.outcomes[claim.request] = self._refused(code).members()
+        outcome = claim.session.outcomes[claim.request] = refusal.members()
         self._answer(claim, outcome)
         self._remove(self.locks[claim.name], claim, "")
 
@@ -349,9 +436,6 @@ class Cell:
             self._answer(following, outcome)
 
 
-def _full(name: str) -> str:
-    """The name as replies have it."""
-    found = re.fullmatch(rf"/ls/(local|{NAME})((/[^/\x00-\x1f]+)+)", name)
-    if found is None or len(found[2]) > 1025 or {".", ".."} & set(found[2].split("/")):
-        raise Refused("bad_name")
-    return f"/ls/{NAME}{found[2]}"
+def _stat(kind: str, **members: object) -> Members:
+    return {"kind": kind, "instance": 2, "generation": 1, "lock_generation": 0, "acl_generation": 0,
+            "checksum": "0" * 16, "revision": 1, "modified_ms": 0, "size": 0, **members}

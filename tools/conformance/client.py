@@ -5,7 +5,7 @@
     lost          it no longer relies on it
 
 A client that has ended doesn't rely on it either.  Other lines are ignored.  When its standard
-input ends, it gives the lock back and exits.
+input ends, it gives the lock back and exits.  TASK_LINES has the further lines of each task.
 """
 
 from __future__ import annotations
@@ -23,11 +23,20 @@ from replicas import Record
 STOP_SECONDS = 5.0
 LAST_LINES_SECONDS = 0.2
 
+# The values of CONFORMANCE_TASK, and a pattern for the further lines of each.
+TASK_LINES = {
+    "hold": None,
+    "cycles": "released",
+    "cancel": "cancelled",
+    "watch": r"watching|gap|event \S+ \d+",
+}
+
 
 class Client:
     """`changed` is called after each line, and when the process has ended."""
 
-    def __init__(self, record: Record, changed: Callable[[], None]) -> None:
+    def __init__(self, task: str, record: Record, changed: Callable[[], None]) -> None:
+        self.task = task
         self.record = record
         self.changed = changed
         self.loop = asyncio.get_running_loop()
@@ -35,6 +44,8 @@ class Client:
         self.reading: asyncio.Future[tuple[None, None, None]] | None = None
         self.mark = ""  # Is in the environment of its processes, and of no others.
         self.token: int | None = None  # While it relies on the lock.
+        self.tokens: list[int] = []  # All that it has printed.
+        self.lines: list[str] = []  # Those that match its task's TASK_LINES.
         self.status: int | None = None  # Its exit status.
         self.malformed = ""  # A line that is almost one of ours.
         self.other_line = ""  # The first one that isn't.
@@ -49,11 +60,25 @@ class Client:
         self.process = await asyncio.create_subprocess_exec(
             *command, stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE, start_new_session=True,
-            env={**environment, "LOCKD_ENDPOINTS": endpoints})
+            env={**environment, "LOCKD_ENDPOINTS": endpoints, "CONFORMANCE_TASK": self.task})
         assert self.process.stdout is not None and self.process.stderr is not None
         output = asyncio.ensure_future(self._read(self.process.stdout, self._on_output))
         self.reading = asyncio.gather(output, self._wait(self.process, output),
                                       self._read(self.process.stderr, self._on_error))
+
+    def tell(self, line: str) -> None:
+        """Writes a line to its standard input."""
+        self.record.add("client <", line)
+        assert self.process is not None and self.process.stdin is not None
+        self.process.stdin.write(f"{line}\n".encode())
+
+    def send_signal(self, number: signal.Signals) -> None:
+        """Sends a signal to all its processes."""
+        self.record.add("client <", f"({number.name})")
+        assert self.process is not None
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(self.process.pid, number)
+        signal_marked(self.mark, number)
 
     def ask_to_end(self) -> None:
         """Ends its standard input."""
@@ -68,7 +93,7 @@ class Client:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self.process.pid, signal.SIGKILL)
         until = self.loop.time() + STOP_SECONDS
-        while kill_marked(self.mark) > 0 and self.loop.time() < until:
+        while signal_marked(self.mark, signal.SIGKILL) > 0 and self.loop.time() < until:
             await asyncio.sleep(0.01)  # One of them may have started another.
         with contextlib.suppress(asyncio.TimeoutError):
             await asyncio.wait_for(self.reading, STOP_SECONDS)
@@ -99,8 +124,14 @@ class Client:
     def _on_output(self, line: str) -> None:
         self.record.add("client >", line)
         held = re.fullmatch(r"held (\d+)", line)
+        pattern = TASK_LINES[self.task]
         if held is not None:
             self.token = int(held[1])
+            self.tokens.append(self.token)
+        elif pattern is not None and re.fullmatch(pattern, line):
+            self.lines.append(line)
+            if line == "released":
+                self.token = None
         elif line == "lost":
             self.token = None
         elif re.fullmatch(r"\W*(held\W*\S*|lost)\W*", line, re.IGNORECASE):
@@ -110,13 +141,13 @@ class Client:
         self.changed()
 
 
-def kill_marked(mark: str) -> int:
-    """Kills the processes that have this variable, also those that have left their group.
+def signal_marked(mark: str, number: signal.Signals) -> int:
+    """Signals the processes that have this variable, also those that have left their group.
     Returns how many there were."""
     count = 0
     for path in pathlib.Path("/proc").glob("[0-9]*/environ"):
         with contextlib.suppress(OSError):
             if mark.encode() in path.read_bytes().split(b"\0"):
-                os.kill(int(path.parent.name), signal.SIGKILL)
+                os.kill(int(path.parent.name), number)
                 count += 1
     return count

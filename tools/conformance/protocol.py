@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """protocol.py -- reads requests and writes answers as docs/reference/protocol/ describes them.
 
-This is the part of the protocol that a client needs to hold a lock.  Like a replica, it refuses
-whatever the page doesn't allow, by name.
+This is the part of the protocol that a client needs to hold a lock, to watch, and to work in a
+group.  Like a replica, it refuses whatever the page doesn't allow, by name.
 """
 
 from __future__ import annotations
@@ -36,7 +36,31 @@ ERRORS = {
     "locked": (-32000, "the lock is held"),
     "not_held": (-32000, "the lock is not held with this token"),
     "cancelled": (-32000, "the request was cancelled before it was granted"),
+    "no_node": (-32000, "there is no such node"),
+    "not_possible": (-32000, 'this cell is in no group; send the ticket to the cell that "moved" '
+                             "has named"),
+    "moved": (-32000, "another cell of the group has this name; not executed"),
+    "paused": (-32000, "the name can't be used for a moment; not executed"),
+    "added_later": (-32000, "an error that a later version has added; not executed"),
 }
+
+
+def _retry(code: str, data: Members) -> str:
+    if code in ("not_master", "unavailable", "paused"):
+        return "same"
+    if code in ("unknown_outcome", "overloaded"):
+        return "no" if "index" in data and "retry_ms" not in data else "same"
+    return "new" if code == "moved" else "no"
+
+
+def _advice(code: str, data: Members) -> Members:
+    """The members that tell a client how to continue, as in libclient/shared/wire/retry.c."""
+    retry = data.get("retry", _retry(code, data))
+    flags = {"reconnect": code in ("not_master", "unavailable"),
+             "maybe_executed": code == "unknown_outcome",
+             "final": "index" in data and retry != "same" and
+             code not in ("denied", "session_expired", "unknown_outcome")}
+    return {"retry": retry, **{name: True for name, is_set in flags.items() if is_set}}
 
 
 class Refused(Exception):
@@ -48,8 +72,8 @@ class Refused(Exception):
         self.data = data
 
     def members(self) -> Members:
-        return {"error": {"code": ERRORS[self.code][0], "message": str(self),
-                          "data": {"code": self.code, **self.data}}}
+        data: Members = {"code": self.code, **self.data, **_advice(self.code, self.data)}
+        return {"error": {"code": ERRORS[self.code][0], "message": str(self), "data": data}}
 
 
 @dataclasses.dataclass
@@ -94,6 +118,11 @@ def _is_label(value: object) -> bool:
     return _matches(r"[^\x00-\x1f]*")(value) and len(str(value).encode()) <= 128
 
 
+def _is_list(check: Check, length_max: int) -> Check:
+    return lambda value: isinstance(value, list) and 0 < len(value) <= length_max and \
+        all(map(check, value))
+
+
 ANY_NUMBER = _is_number(0)
 POSITIVE = _is_number(1)
 
@@ -107,8 +136,8 @@ PARAMETERS: dict[str, tuple[Check, str]] = {
     "name": (_matches("(?s:.*)"), "a string"),
     "lease_ms": (_is_number(*LEASE_MS), "an integer from 1000 to 60000"),
     "label": (_is_label, "a string of at most 128 bytes without control characters"),
-    "cache": (lambda value: isinstance(value, bool), "true or false"),
-    **dict.fromkeys(("create", "ephemeral", "parents"),
+    **dict.fromkeys(("cache", "create", "ephemeral", "parents", "at_root", "content",
+                     "old_content", "each"),
                     (lambda value: isinstance(value, bool), "true or false")),
     "mode": (_matches("exclusive|shared"), '"exclusive" or "shared"'),
     "wait_ms": (_is_number(0, 2**32 - 1), "an integer from 0, which is a try, to 4294967295; "
@@ -119,35 +148,66 @@ PARAMETERS: dict[str, tuple[Check, str]] = {
     "token": (ANY_NUMBER, "an integer from 0 to 2^53 - 1"),
     "sequencer": (_matches(r"/.+:(exclusive|shared):[0-9]{1,20}"),
                   "what lock.acquire gave: NAME:MODE:TOKEN"),
+    "limit": (POSITIVE, "an integer from 1 to 2^53 - 1"),
+    "level": (_matches("linearizable|lease|sequential|stale"), "a read level"),
+    **dict.fromkeys(("cell", "partner"), (_matches("[0-9a-f]{16}"), "16 hexadecimal digits")),
+    "ticket": (_matches("[0-9a-f]{32}"), 'that of the error "moved": 32 hexadecimal digits'),
+    "watches": (_is_list(lambda _: True, 1000), "a list of 1 to 1000 watches"),
+    "watch": (POSITIVE, "an integer from 1 to 2^53 - 1"),
+    "scope": (_matches("node|children|subtree"), '"node", "children" or "subtree"'),
+    "kinds": (_is_list(_matches("content|child|delete|acl|lock|conflict"), 6), "a list of kinds"),
+    "from": (ANY_NUMBER, "an integer from 0 to 2^53 - 1"),
+    "cursor": (_matches("|[0-9a-f]{48}"), "empty, or a cursor that the cell has sent"),
 }
 
 # The parameters that each method needs, and those that it may have.
 METHODS = {
     "session.open": ("", "lease_ms label cache"),
     "session.keepalive": ("session", ""),
-    "session.close": ("session request", "ack"),
-    "lock.acquire": ("name session request",
-                     "ack mode wait_ms create ephemeral parents lock_delay_ms handle if_instance"),
-    "lock.release": ("name session request token", "ack handle"),
-    "lock.cancel": ("session request cancel", "ack"),
+    "session.close": ("session request", "ack at_root"),
+    "session.bind": ("session request", "ack at_root cell partner"),
+    "lock.acquire": ("name session request", "ack at_root mode wait_ms create ephemeral parents "
+                                             "lock_delay_ms handle if_instance"),
+    "lock.release": ("name session request token", "ack at_root handle"),
+    "lock.cancel": ("session request cancel", "ack at_root"),
     "lock.check": ("sequencer", ""),
+    "lock.list": ("name", "limit if_instance"),
+    "node.get": ("name", "session level"),
+    "node.stat": ("name", "session level"),
+    "watch.add": ("watches", ""),
+    "watch.remove": ("watches", ""),
+    "group.take": ("ticket", ""),
     "cell.status": ("", ""),
     "client.identify": ("", ""),
     "client.forward": ("", ""),
 }
+WATCH = ("watch name", "scope kinds from cursor if_instance content old_content each")
 
 
 def _check_params(method: str, params: Members) -> None:
-    needed, optional = (names.split() for names in METHODS[method])
+    _check_members(method, METHODS[method], params)
+    if ("cell" in params) != ("partner" in params):
+        raise Refused("invalid_params",
+                      '"cell" and "partner" go together; leave both out to end the binding')
+    for watch in params.get("watches", ()):
+        if method == "watch.add" and isinstance(watch, dict):
+            _check_members("a watch", WATCH, watch)
+        elif method == "watch.add" or not POSITIVE(watch):
+            raise Refused("invalid_params",
+                          '"watches" has objects in watch.add, and numbers in watch.remove')
+
+
+def _check_members(owner: str, allowed: tuple[str, str], params: Members) -> None:
+    needed, optional = (names.split() for names in allowed)
     for name, value in params.items():
         if name not in needed + optional:
-            raise Refused("invalid_params", f'{method} has no parameter "{name}"')
+            raise Refused("invalid_params", f'{owner} has no parameter "{name}"')
         check, wanted = PARAMETERS[name]
         if not check(value):
             raise Refused("invalid_params", f'"{name}" must be {wanted}')
     for name in needed:
         if name not in params:
-            raise Refused("invalid_params", f'{method} needs the parameter "{name}"')
+            raise Refused("invalid_params", f'{owner} needs the parameter "{name}"')
 
 
 # -------------------------------------------------------------------- messages
@@ -220,4 +280,12 @@ def answer_line(number: object, members: Members, later: bool = False) -> bytes:
     if later:
         message = add_members({name: add_members(body) for name, body in members.items()})
         message.update(head)
+    return _line(message)
+
+
+def notification_line(method: str, params: Members) -> bytes:
+    return _line({"jsonrpc": "2.0", "method": method, "params": params})
+
+
+def _line(message: Members) -> bytes:
     return json.dumps(message, ensure_ascii=False, separators=(",", ":")).encode() + b"\n"

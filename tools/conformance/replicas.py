@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""replicas.py -- the replicas of the scripted cell: ports on loopback that speak JSON lines.
+"""replicas.py -- the replicas of a scripted cell: ports on loopback that speak JSON lines.
 
 The scenario decides how they treat requests.  What arrives and what is sent is recorded.
 """
@@ -10,6 +10,7 @@ import asyncio
 import collections
 import contextlib
 import dataclasses
+import functools
 import itertools
 import socket
 from typing import Callable
@@ -21,6 +22,7 @@ from protocol import Members, Refused, Request
 REPLICAS = 3
 LINES_MAX = 2000  # Recorded ones.
 PIECE_PAUSE = 0.01  # In seconds, between the pieces of an answer.
+LEAVE_SECONDS = 1.5  # From client.leave until the connection is closed.
 
 
 @dataclasses.dataclass
@@ -34,7 +36,17 @@ class Fault:
     delay: float = 0.0  # The answer is sent so many seconds later.
     # The answer is sent together with the next one, if the client uses connections repeatedly.
     together: bool = False
+    withhold: bool = False  # The answer is sent only by deliver().
+    before: Callable[[], None] | None = None  # Is called before the request is executed.
+    session: Callable[[str], bool] = lambda _key: True  # Selects the sessions concerned.
     times: float = float("inf")
+    withheld: list[Callable[[], None]] = dataclasses.field(default_factory=list)
+
+    def deliver(self) -> None:
+        """Sends the withheld answers, and later ones at once."""
+        self.withhold = False
+        while self.withheld:
+            self.withheld.pop(0)()
 
 
 class Record:
@@ -55,12 +67,13 @@ class Connection:
     def __init__(self, replica: Replica, writer: asyncio.StreamWriter) -> None:
         self.replica = replica
         self.writer = writer
-        self.name = f"{replica.number}.{next(replica.replicas.numbers)}"
+        self.name = f"{replica.replicas.prefix}{replica.number}.{next(replica.replicas.numbers)}"
         self.waiting = b""  # To be sent with the next answer.
         self.requests = 0
         self.unanswered = 0
         self.ended = False  # The client sends no more.
         self.forwarded_to = 0  # The number of a master, after client.forward.
+        self.dismissed = False  # It has been sent client.leave.
         self.outbox: asyncio.Queue[bytes] = asyncio.Queue()
         self.sending = asyncio.ensure_future(self._send())
 
@@ -68,6 +81,10 @@ class Connection:
         self.replica.replicas.record.add(f"{self.name} <", line.decode().rstrip())
         self.outbox.put_nowait(line + self.waiting)
         self.waiting = b""
+
+    def notify(self, method: str, params: Members) -> None:
+        if self.is_open() and not self.replica.silent:
+            self.put(protocol.notification_line(method, params))
 
     def flush(self) -> None:
         if self.waiting:
@@ -102,7 +119,8 @@ class Replica:
     def __init__(self, replicas: Replicas, number: int) -> None:
         self.replicas = replicas
         self.number = number
-        self.silent = False  # It accepts connections and never answers.
+        self.cell = replicas.cell  # A scenario may put another one at this address.
+        self.silent: bool = False  # It accepts connections and never answers.
         self.connections: set[Connection] = set()
         self.server: asyncio.AbstractServer | None = None
         # Reserves the port while the replica doesn't run, so that it refuses connections and no
@@ -147,10 +165,13 @@ class Replica:
 
 
 class Replicas:
-    """`changed` is called after each request and each answer."""
+    """`changed` is called after each request and each answer.  `prefix` marks the record's
+    lines about these replicas."""
 
-    def __init__(self, cell: Cell, record: Record, changed: Callable[[], None]) -> None:
+    def __init__(self, cell: Cell, record: Record, changed: Callable[[], None],
+                 prefix: str = "") -> None:
         self.cell = cell
+        self.prefix = prefix
         self.record = record
         self.changed = changed
         self.loop = asyncio.get_running_loop()
@@ -162,6 +183,7 @@ class Replicas:
         self.requests = 0
         self.refusal = ""  # The last error that was sent.
         cell.addresses = [f"127.0.0.1:{replica.port}" for replica in self.all]
+        cell.elected = self._dismiss_forwarded
 
     async def start(self, refusing: int = 0) -> None:
         """Starts all but the replica number `refusing`."""
@@ -174,12 +196,32 @@ class Replicas:
             replica.kill()
             replica.reserved.close()
 
+    def cut(self) -> None:
+        """Breaks all connections."""
+        for replica in self.all:
+            replica.cut()
+
+    def misdirect(self, number: int, cell: Cell) -> None:
+        """From now on, the address of this replica leads to the master of `cell`."""
+        cell.addresses, cell.master = self.cell.addresses, number
+        self.all[number - 1].cut()
+        self.all[number - 1].cell = cell
+
     def set_silent(self, silent: bool) -> None:
         """Silences all, or lets all answer again, on new connections."""
         for replica in self.all:
             replica.silent = silent
             if not silent:
                 replica.cut()
+
+    def _dismiss_forwarded(self) -> None:
+        for replica in self.all:
+            for connection in replica.connections:
+                if connection.forwarded_to and not connection.dismissed and \
+                        replica.cell is self.cell:
+                    connection.dismissed = True
+                    connection.notify("client.leave", {})
+                    self.loop.call_later(LEAVE_SECONDS, connection.cut)
 
     # ------------------------------------------------------------------ requests
 
@@ -199,47 +241,55 @@ class Replicas:
         self.requests += 1
         self.changed()
 
-    def _take_fault(self, replica: int, request: Request) -> Fault:
-        for fault in self.faults if replica == self.cell.master else ():
-            if request.method in fault.methods and fault.times > 0:
+    def _take_fault(self, connection: Connection, request: Request) -> Fault:
+        at_master = connection.answerer() == self.cell.master and not connection.dismissed
+        for fault in self.faults if at_master else ():
+            if request.method in fault.methods and fault.times > 0 and \
+                    fault.session(request.params.get("session", "")):
                 fault.times -= 1
                 return fault
         return Fault(())
 
     def _serve(self, connection: Connection, request: Request) -> None:
-        fault = self._take_fault(connection.answerer(), request)
+        fault = self._take_fault(connection, request)
         connection.requests += 1
         connection.unanswered += 1
 
         def reply(answer: Members) -> None:
+            if request.method in ("client.forward", "cell.status") and "result" in answer and \
+                    connection.answerer() != connection.replica.number:
+                answer["result"]["via"] = connection.replica.number
             if fault.cut == "answer":
                 self.record.add(f"{connection.name} !", "connection cut in place of the answer")
                 connection.cut()
+            elif fault.withhold:
+                fault.withheld.append(functools.partial(self._answer, connection, request, answer))
             elif fault.delay > 0:
                 self.loop.call_later(fault.delay, self._answer, connection, request, answer)
             else:
                 self._answer(connection, request, answer, fault.together)
 
+        if fault.before is not None:
+            fault.before()
         if fault.cut == "request":
             self.record.add(f"{connection.name} !", "connection cut, request not executed")
             connection.cut()
         elif fault.refuse is not None:
             self._answer(connection, request, fault.refuse.members())
-        elif connection.forwarded_to not in (0, self.cell.master):
+        elif connection.dismissed:
             reply(Refused("unavailable").members())
         elif request.method == "client.forward":
             reply(self._forward(connection))
         else:
-            self.cell.serve(connection.answerer(), request, reply)
+            connection.replica.cell.serve(connection.answerer(), request, reply, connection)
 
     def _forward(self, connection: Connection) -> Members:
-        master = self.cell.master
+        master = connection.replica.cell.master
         server = self.all[master - 1].server
         if master == 0 or server is None or not server.is_serving():
             return Refused("unavailable").members()
         connection.forwarded_to = master
-        via = connection.replica.number
-        return {"result": {"master_id": master, **({} if via == master else {"via": via})}}
+        return {"result": {"master_id": master}}
 
     def _answer(self, connection: Connection, request: Request, answer: Members,
                 together: bool = False) -> None:

@@ -6,8 +6,8 @@ from __future__ import annotations
 import textwrap
 from typing import Sequence
 
-from scenarios import SCENARIOS, Scenario
-from trial import Trial
+from scenarios import SCENARIOS, needed
+from trial import Scenario, Trial
 
 WIDTH = 96
 
@@ -30,11 +30,14 @@ def print_outcome(scenario: Scenario, reason: str | None, trial: Trial, verbose:
             print(f"    {line}")
 
 
-def print_summary(failed: Sequence[Scenario], chosen: Sequence[Scenario], seconds: float,
-                  verbose: bool) -> None:
+def print_summary(failed: Sequence[Scenario], chosen: Sequence[Scenario],
+                  left_out: Sequence[Scenario], seconds: float, verbose: bool) -> None:
     if SCENARIOS[0] in failed and len(chosen) > 1:
         print(f"\nThe other {len(chosen) - 1} scenarios were not played: correct this first.")
     else:
         print(f"\n{len(chosen) - len(failed)} of {len(chosen)} scenarios passed in {seconds:.0f} s")
+    if left_out:
+        print(f"Left out, because they need more of the client: {len(left_out)}.  "
+              f"Add them with --can {needed(left_out)} or --all.")
     if failed and not verbose:
         print(f'To see the lines exchanged, add --verbose --only "{failed[0].name}".')

@@ -9,10 +9,14 @@ it prints is that of a grant, and it says `lost` before another client can get t
 from __future__ import annotations
 
 import asyncio
-from typing import Callable, Sequence
+import dataclasses
+import signal
+from typing import Awaitable, Callable, Sequence
 
-from cell import Cell, Session
+from cell import Cell
 from client import Client
+from group import Group
+from records import Session
 from replicas import Record, Replicas
 
 # In seconds.  Times are those at which bytes arrive here, so they are later than at the client.
@@ -20,17 +24,40 @@ TOLERANCE = 0.2  # For `lost` after the end of the lease.
 AT_ONCE = 0.5  # For `lost` after the cell has said, or knows, that the lock is free.
 STEP = 10.0  # For all else that needn't wait for a lease.
 FLOOD = 50  # So many requests within a second are too many for a cell that refuses them.
+NO_MASTER = 0.3  # How long an election takes.
+TRUSTED = 0.99  # The part of its lease that a client may count, since clock rates differ.
 
 
 class Misbehaved(Exception):
     """The client did something wrong, or nothing in time."""
 
 
+@dataclasses.dataclass(frozen=True)
+class Scenario:
+    name: str
+    play: Callable[[Trial], Awaitable[None]]
+    right: str  # What a right client does.
+    page: str  # Where that is explained.
+    task: str = "hold"  # The client's CONFORMANCE_TASK.
+    in_group: bool = False
+
+    @property
+    def needs(self) -> set[str]:
+        """The words of --can without which it is left out."""
+        return ({self.task} - {"hold"}) | ({"group"} if self.in_group else set())
+
+
+def page(heading: str) -> str:
+    return f'reference/protocol/README.md, "{heading}"'
+
+
 class Trial:
     """`starts` limits how many clients start at the same time.  `slow` multiplies the limits."""
 
-    def __init__(self, command: Sequence[str], starts: asyncio.Semaphore, slow: int) -> None:
+    def __init__(self, scenario: Scenario, command: Sequence[str], starts: asyncio.Semaphore,
+                 slow: int) -> None:
         self.loop = asyncio.get_running_loop()
+        self.scenario = scenario
         self.command = command
         self.starts = starts
         self.slow = slow
@@ -39,9 +66,30 @@ class Trial:
         self.record = Record()
         self.cell = Cell(self._on_freed)
         self.replicas = Replicas(self.cell, self.record, self.changed.set)
-        self.client = Client(self.record, self.changed.set)
+        self.clusters = [self.replicas]  # The replicas of each cell.
+        self.client = Client(scenario.task, self.record, self.changed.set)
         self.asked_to_end = False
         self.freed: dict[int, tuple[float, str]] = {}  # Token: when the lock was freed, and why.
+
+    async def run(self) -> str | None:
+        """Plays the scenario, and returns why the client failed, or None."""
+        try:
+            await self.scenario.play(self)
+            return None
+        except Misbehaved as reason:
+            return str(reason)
+        finally:
+            await self.client.stop()
+            for replicas in self.clusters:
+                replicas.stop()
+
+    async def form_group(self) -> tuple[Group, Replicas]:
+        """Starts a second cell, which isn't in LOCKD_ENDPOINTS.  Returns the group of both cells,
+        and the replicas of the second."""
+        second = Replicas(Cell(self._on_freed, "second"), self.record, self.changed.set, "second ")
+        self.clusters.append(second)
+        await second.start()
+        return Group(self.cell, second.cell), second
 
     # -------------------------------------------------------- the life of a client
 
@@ -62,37 +110,46 @@ class Trial:
         await self.until(lambda: self.client.token is not None, self.step, 'printed "held TOKEN"')
         return self.session()
 
-    async def lost(self, since: float, how: str = "") -> None:
+    async def lost(self, session: Session, since: float, how: str = "") -> None:
         """Waits until the client no longer relies on the lock, for a lease from `since` on."""
-        lease = self.session().lease
         await self.until(lambda: self.client.token is None,
-                         since + lease + self.tolerance - self.loop.time(), 'printed "lost"',
-                         f"its lease of {lease:g} s{how}")
+                         since + session.lease + self.tolerance - self.loop.time(),
+                         'printed "lost"', f"its lease of {session.lease:g} s{how}")
+
+    async def printed(self, line: str) -> None:
+        await self.until(lambda: line in self.client.lines, self.step, f'printed "{line}"')
+
+    async def suspend(self, seconds: float) -> None:
+        """Stops the client's processes for so long.  Its time to print `lost` starts afterwards."""
+        self.client.send_signal(signal.SIGSTOP)
+        await asyncio.sleep(seconds)
+        self.client.send_signal(signal.SIGCONT)
+        for token, (_, why) in list(self.freed.items()):
+            self._on_freed(token, f"its processes had continued; while they were stopped, {why}")
 
     async def give_back(self) -> None:
         """Asks the client, which must still hold the lock, to give it back and to end."""
-        token = self.client.token
-        if token is None:
+        if self.client.token is None:
             what = 'printed "lost"' if self.client.status is None else \
                 f"ended with status {self.client.status}"
             raise Misbehaved(f"it {what}, although it still held the lock{self._hints()}")
+        await self.finish()
+
+    async def finish(self) -> None:
+        """Asks the client to end, which it must do with status 0 and without leaving a lock."""
         await self.end()
-        if self.cell.is_held(token):
+        if any(map(self.is_held, self.client.tokens[-1:])):
             raise Misbehaved("it ended without giving the lock back, which stays locked until the "
                              f"lease ends{self._hints()}")
         if self.client.status != 0:
-            raise Misbehaved(f"it ended with status {self.client.status}, although it had given "
-                             f"the lock back{self._hints()}")
+            raise Misbehaved(f"it ended with status {self.client.status}, although nothing "
+                             f"had failed{self._hints()}")
 
     async def end(self) -> None:
         self.asked_to_end = True
         self.client.ask_to_end()
         await self.until(lambda: self.client.status is not None, self.step,
                          "ended, although its standard input had")
-
-    async def stop(self) -> None:
-        await self.client.stop()
-        self.replicas.stop()
 
     # ----------------------------------------------------------------- sessions
 
@@ -119,6 +176,9 @@ class Trial:
 
     # ------------------------------------------------------------------- judging
 
+    def is_held(self, token: int) -> bool:
+        return any(replicas.cell.is_held(token) for replicas in self.clusters)
+
     async def until(self, condition: Callable[[], object], seconds: float, wanted: str,
                     time: str = "") -> None:
         """Waits until the client has `wanted`.  `time` describes the seconds, if they aren't just
@@ -129,9 +189,9 @@ class Trial:
                 f"{time or f'{seconds:g} s'} passed"
             raise Misbehaved(f"{what} before it had {wanted}{self._hints()}")
 
-    async def pause(self, seconds: float) -> None:
-        """Lets the client go on for so long."""
-        await self._passes(lambda: False, seconds)
+    async def pause(self, seconds: float, unless: Callable[[], object] = lambda: False) -> None:
+        """Lets the client continue for so long, or until `unless` is true."""
+        await self._passes(unless, seconds)
 
     async def refused(self) -> None:
         """The cell refuses all requests for `slow` seconds, in which the client must pause."""
@@ -166,7 +226,7 @@ class Trial:
         if client.malformed:
             raise Misbehaved(f'it printed "{client.malformed}"; the lines are "held TOKEN", with '
                              'the number from the answer to lock.acquire, and "lost"')
-        if client.token is None or self.asked_to_end or self.cell.is_held(client.token):
+        if client.token is None or self.asked_to_end or self.is_held(client.token):
             return
         if client.token not in self.freed:
             raise Misbehaved(f'it printed "held {client.token}", but the cell had not granted it a '
@@ -178,8 +238,10 @@ class Trial:
     def _hints(self) -> str:
         """What may explain why the client didn't go on."""
         hints = ""
-        if self.replicas.refusal:
-            hints += f"; the last error that the cell sent was {self.replicas.refusal}"
+        for replicas in self.clusters:
+            if replicas.refusal:
+                hints += f"; the last error that the {replicas.prefix}cell sent was " \
+                    f"{replicas.refusal}"
         if self.client.other_line and self.client.token is None:
             hints += f'; it printed other lines, such as "{self.client.other_line}"'
         if self.client.complaint:
