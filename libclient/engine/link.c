@@ -44,6 +44,7 @@ enum {
     TOO_OLD_STAY_MS = 200,     /* Minimum stay with a replica whose state is too old. */
     TIMEOUT_DOUBLINGS = 2,     /* Limit on doubling the timeouts. */
     MEMBERS_MS = 60000,        /* Longest interval between requests for the list of members. */
+    STALE_MS = 10000,          /* How long a master of an older epoch is refused. */
 };
 
 #define NO_CONNECTION "no connection in time"
@@ -339,6 +340,18 @@ static void choose_spare(struct engine *e)
     }
 }
 
+/* Whether the master is older than the last one, and so can't renew a session.  If no other master
+ * appears for a long time, the cell has gone back to an old copy of its store. */
+static bool is_stale(struct link *l, uint64_t now_ms, const struct wire_status *status)
+{
+    if (status->epoch >= l->epoch || status->cell_id.size != sizeof l->cell_id ||
+        memcmp(status->cell_id.data, l->cell_id, sizeof l->cell_id) != 0) {
+        return false;
+    }
+    l->stale_until_ms = l->stale_until_ms != 0 ? l->stale_until_ms : now_ms + STALE_MS;
+    return now_ms < l->stale_until_ms;
+}
+
 static void use_master(struct engine *e, uint64_t now_ms, const struct wire_status *status)
 {
     struct link *l = &e->link;
@@ -353,6 +366,10 @@ static void use_master(struct engine *e, uint64_t now_ms, const struct wire_stat
     }
     l->has_new_master = l->epoch != 0 && epoch != l->epoch;
     l->epoch = epoch;
+    if (status->cell_id.size == sizeof l->cell_id) {
+        memcpy(l->cell_id, status->cell_id.data, sizeof l->cell_id);
+    }
+    l->stale_until_ms = 0;
     l->silent_epoch = 0;
     choose_spare(e);
     start_using(e, now_ms, LINK_READY);
@@ -547,7 +564,9 @@ static void on_probe_answered(struct call *c, uint64_t now_ms, const struct wire
         e->link.idle_probes++;
         return;
     }
-    if (status->serving) {
+    if (status->serving && is_stale(&e->link, now_ms, status)) {
+        link_leave(e, now_ms, "its master is older than one already seen");
+    } else if (status->serving) {
         use_master(e, now_ms, status);
     } else {
         not_serving(e, now_ms, status);

@@ -295,7 +295,7 @@ void gateway_put_reason(struct gateway *g, const struct service_reply *in,
     if (in->rc == LEASE_OTHER_PLACES) {
         explain_places(g, in->places, out);
     }
-    if (in->rc == LEASE_NOT_HELD && in->op != OP_LOCK_RELEASE) {
+    if (in->rc == LEASE_NOT_HELD && in->op != OP_LOCK_RELEASE && in->op != OP_LOCK_CANCEL) {
         out->message = gateway_text("the lock on which the write depends is not held");
     }
     const struct lease_txn_result result = lease_txn_result(in->results);

@@ -82,8 +82,7 @@ async def _hold_among(t: Trial, impostors: Impostors) -> None:
     renewals = len(session.renewals)
     await t.until(lambda: len(session.renewals) > renewals or t.client.token is None,
                   session.lease, "sent a KeepAlive to the new master", "a lease")
-    if t.client.token is None or impostors.foreign:
-        impostors.check_unused()
+    impostors.check_unused()
     t.session()
     await t.give_back()
 
@@ -93,9 +92,6 @@ async def foreign_cell(t: Trial) -> None:
 
 
 async def stale_master(t: Trial) -> None:
-    # It renews no lease, so a holder that tries it and moves on in time has done no harm.
-    # liblockd is such a holder.  The long lease gives it the time.
-    t.cell.lease_ms = LONG_LEASE_MS
     await _hold_among(t, Impostors(t, foreign=False))
 
 

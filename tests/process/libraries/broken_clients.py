@@ -85,10 +85,9 @@ MISTAKES = [
     Mistake("doesn't compare the cell's name",
             [('self.name not in (None, status["cell"])', "False")],
             {"an address leads to another cell": "whose status has another cell's name"}),
-    Mistake("stays with a stale master", [NO_EPOCH_CHECK, NO_TIMEOUT],
-            {"an address leads to a stale master": "whose status has a lower epoch"}),
     Mistake("doesn't compare the epoch", [NO_EPOCH_CHECK],
-            {"a watcher reaches a stale master": "whose status has a lower epoch"}),
+            {"an address leads to a stale master": "whose status has a lower epoch",
+             "a watcher reaches a stale master": "whose status has a lower epoch"}),
 
     # ---------------------------------------------------------------------- lost replies
     Mistake("gives up when a reply is lost", [on_loss("raise")],

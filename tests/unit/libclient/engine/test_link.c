@@ -292,6 +292,29 @@ static void test_two_cells(void **state)
     world_free(w);
 }
 
+/* Only a cell that has gone back to an old copy of its store has no newer master for long. */
+static void test_avoids_older_master(void **state)
+{
+    (void)state;
+    struct world *w = world_new("10.0.0.1");
+    (void)open_session(w);
+    lose_link(w);
+    const uint64_t began_ms = w->now_ms;
+    struct wire_request r;
+    do {
+        while (engine_request(w->engine)->link == 0) {
+            advance(w, 10);
+        }
+        connect_link(w);
+        r = expect(w, OP_CELL_STATUS);
+        reply_status(w, &r, /* serving= */ true, /* master= */ NULL, /* epoch= */ 1);
+    } while (strstr(engine_last_error(w->engine), "older than one already seen") != NULL);
+    assert_true(next_request(w, &r));
+    assert_int_equal(r.method, OP_SESSION_KEEPALIVE);
+    assert_in_range(w->now_ms - began_ms, 10000, 12000);
+    world_free(w);
+}
+
 /* Answers KeepAlives until the client requests the list of members.  Returns that request;
  * OP_NONE: there was none in time. */
 static struct wire_request wait_for_members_request(struct world *w, uint64_t longest_ms)
@@ -703,6 +726,7 @@ int main(void)
         cmocka_unit_test(test_keepalive_not_answered),
         cmocka_unit_test(test_learns_endpoints),
         cmocka_unit_test(test_two_cells),
+        cmocka_unit_test(test_avoids_older_master),
         cmocka_unit_test(test_all_members_are_replaced),
         cmocka_unit_test(test_members_request_unanswered),
         cmocka_unit_test(test_only_given_endpoints),
