@@ -1,0 +1,276 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package lockd;
+
+import com.google.gson.JsonObject;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
+
+/** One request with all its attempts; see "Retry a command" in the protocol's manual. */
+final class Call {
+  private static final long PAUSE_MS_FIRST = 4;
+  private static final long PAUSE_MS_MAX = 250;
+  private static final int HOPS_AT_ONCE = 2;
+  private static final long WAITING_MS = 20; // An acquire without a reply then leaves the window.
+
+  final JsonObject params;
+  /** Runs under the engine's monitor, just before each attempt. */
+  Consumer<Link> before = link -> { };
+  /** Whether to stop retrying. It runs under the engine's monitor. */
+  BooleanSupplier isNeedless = () -> false;
+  Session session;
+  long number;
+  /** An attempt went unanswered, and may take effect. */
+  boolean hasLostAttempt;
+
+  private final Engine engine;
+  private final String method;
+  private final String top;
+  private final Session.Purpose purpose; // Is null unless the request is a command.
+  private boolean pinned;
+  private Cell cell;
+  private String trouble = "no answer";
+
+  Call(Engine engine, String method, String name, Session.Purpose purpose, JsonObject params) {
+    this.engine = engine;
+    this.method = method;
+    this.top = Names.top(name);
+    this.purpose = purpose;
+    this.params = params;
+  }
+
+  /** A command that concerns the session itself, and so never follows a name. */
+  Call(Session session, String method, JsonObject params) {
+    this(session.cell.engine, method, "", Session.Purpose.LOCKS, params);
+    this.session = session;
+    cell = session.cell;
+    pinned = true;
+  }
+
+  /** Runs the call, and gives it up for good at the deadline or an interrupt. */
+  JsonObject complete(long deadline) throws InterruptedException {
+    try {
+      return run(deadline);
+    } catch (TimeoutException e) {
+      throw explain(timeout());
+    } finally {
+      dropNumber();
+    }
+  }
+
+  LockdException timeout() {
+    return new LockdException(LockdException.UNAVAILABLE, method + " has timed out: " + trouble);
+  }
+
+  /** Like run(), but leaves an interrupt for later. */
+  JsonObject runUninterruptibly(long deadline) throws TimeoutException {
+    boolean interrupted = Thread.interrupted();
+    try {
+      while (true) {
+        try {
+          return run(deadline);
+        } catch (InterruptedException e) {
+          interrupted = true;
+        }
+      }
+    } finally {
+      if (interrupted) {
+        Thread.currentThread().interrupt();
+      }
+    }
+  }
+
+  /** Retries until the cell has decided. After a checked exception, it can be called again. */
+  JsonObject run(long deadline) throws InterruptedException, TimeoutException {
+    for (int failures = 0; ; failures++) {
+      try {
+        JsonObject result = attempt(deadline);
+        dropNumber();
+        return result;
+      } catch (LockdException e) {
+        trouble = e.getMessage();
+        recover(e, failures, deadline);
+      }
+      if (Clock.now() >= deadline) {
+        throw new TimeoutException();
+      }
+    }
+  }
+
+  void dropNumber() {
+    synchronized (engine) {
+      if (number != 0) {
+        session.finish(number);
+        number = 0;
+      }
+    }
+  }
+
+  private LockdException explain(LockdException error) {
+    return !hasLostAttempt ? error : new LockdException(LockdException.UNKNOWN_OUTCOME,
+        method + " may or may not take effect: " + error.getMessage());
+  }
+
+  private void checkWanted() {
+    if (method.equals("session.close")) {
+      return;
+    }
+    if (engine.closed || isNeedless.getAsBoolean()) {
+      throw new LockdException(LockdException.CLOSED, "the client or the watch is closed");
+    }
+    if (session != null && session.endReason != null) {
+      throw new LockdException(LockdException.EXPIRED, session.endReason);
+    }
+  }
+
+  private JsonObject attempt(long deadline) throws InterruptedException, TimeoutException {
+    if (Thread.interrupted()) {
+      throw new InterruptedException();
+    }
+    Link link = connect(deadline);
+    if (purpose == null) {
+      return Link.await(send(link), deadline);
+    }
+    if (session == null) {
+      CompletableFuture<Session> opened;
+      synchronized (engine) {
+        opened = cell.open(purpose);
+      }
+      session = Link.await(opened, deadline);
+    }
+    if (!session.window.tryAcquire()
+        && !session.window.tryAcquire(deadline - Clock.now(), TimeUnit.MILLISECONDS)) {
+      throw new TimeoutException();
+    }
+    boolean inWindow = true;
+    try {
+      CompletableFuture<JsonObject> reply = send(link);
+      if (method.equals("lock.acquire")) {
+        try {
+          return Link.await(reply, Math.min(Clock.now() + WAITING_MS, deadline));
+        } catch (TimeoutException e) {
+          inWindow = false;
+          session.window.release();
+        }
+      }
+      return Link.await(reply, deadline);
+    } catch (InterruptedException | TimeoutException e) {
+      hasLostAttempt = true;
+      throw e;
+    } catch (LockdException e) {
+      noteRefusal(e);
+      throw e;
+    } finally {
+      if (inWindow) {
+        session.window.release();
+      }
+    }
+  }
+
+  private Link connect(long deadline) throws InterruptedException, TimeoutException {
+    CompletableFuture<Link> round;
+    synchronized (engine) {
+      checkWanted();
+      cell = cell != null ? cell : engine.route(top);
+      session = session != null || purpose == null ? session : cell.live(purpose);
+      if (cell.isConnected()) {
+        return cell.link;
+      }
+      round = cell.connect();
+    }
+    try {
+      return Link.await(round, deadline);
+    } catch (LockdException e) {
+      synchronized (engine) {
+        if (mayMove()) { // The cell may have left its group, so ask another one.
+          moveTo(engine.bypass(cell));
+        }
+      }
+      throw e;
+    }
+  }
+
+  private CompletableFuture<JsonObject> send(Link link) {
+    StringBuilder stamp = null;
+    synchronized (engine) {
+      checkWanted();
+      before.accept(link);
+      if (purpose != null) {
+        number = number != 0 ? number : session.takeNumber();
+        stamp = new StringBuilder(160).append("\"session\":\"").append(session.key)
+            .append("\",\"request\":").append(number).append(",\"at_root\":true,\"ack\":");
+        session.appendAck(stamp);
+      }
+    }
+    return link.send(method, params, stamp);
+  }
+
+  /** Notes what the error proves about the command. */
+  private void noteRefusal(LockdException error) {
+    hasLostAttempt = !Json.flag(error.data, "final") && !error.retry().equals("new")
+        && (hasLostAttempt || Json.flag(error.data, "maybe_executed"));
+    synchronized (engine) {
+      if (error.is(LockdException.EXPIRED)) {
+        engine.end(session, Engine.SESSION_OVER);
+      } else if (error.data.has("bind")) {
+        engine.bindings.update(session, error.data);
+      }
+    }
+  }
+
+  /** Prepares the next attempt, or throws the error of the call. */
+  private void recover(LockdException error, int failures, long deadline)
+      throws InterruptedException, TimeoutException {
+    boolean isTransaction = method.equals("node.txn");
+    long waitMs = Clock.backoff(PAUSE_MS_FIRST, PAUSE_MS_MAX, failures);
+    if (error.is(LockdException.EXPIRED) && mayMove()) {
+      moveTo(cell);
+    } else if (error.retry().equals("new") && mayMove()) {
+      follow(error.data, deadline);
+      waitMs = failures < HOPS_AT_ONCE ? 0 : waitMs;
+    } else if (!error.retry().equals("same")) {
+      dropNumber();
+      throw explain(error);
+    } else if (error.data.has("index") && !hasLostAttempt && !isTransaction) {
+      dropNumber(); // A paused command would hold up the session's later commands.
+    }
+    // The cell gives competing transactions their turns, which a longer backoff would miss.
+    long advisedMs = Json.number(error.data, "retry_ms");
+    Clock.pause(isTransaction && advisedMs > 0 ? advisedMs : Math.max(advisedMs, waitMs), deadline);
+  }
+
+  private void follow(JsonObject directions, long deadline)
+      throws InterruptedException, TimeoutException {
+    CompletableFuture<Link> connected;
+    synchronized (engine) {
+      dropNumber();
+      if (engine.onlyGiven) {
+        throw new LockdException("moved", "another cell of the group stores this name, but the "
+            + "client may use only the given endpoints; turn off onlyGiven, or give it that "
+            + "cell's endpoints");
+      }
+      Cell next = engine.cellOf(directions, "cell");
+      moveTo(next != null ? next : cell);
+      engine.remember(top, cell);
+      connected = cell.connect();
+    }
+    if (directions.has("ticket")) { // If this fails, the next redirection has the ticket again.
+      JsonObject ticket = Json.of("ticket", directions.get("ticket"));
+      Link.await(connected.thenCompose(link -> link.send("group.take", ticket))
+          .exceptionally(error -> null), deadline);
+    }
+  }
+
+  private boolean mayMove() {
+    return !hasLostAttempt && !pinned;
+  }
+
+  private void moveTo(Cell next) {
+    dropNumber();
+    session = null;
+    cell = next;
+  }
+}

@@ -1,0 +1,196 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package lockd;
+
+import com.google.gson.JsonObject;
+import java.util.ArrayList;
+import java.util.EnumMap;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeoutException;
+
+/**
+ * The way to the master of one cell, and the client's sessions there. The engine's monitor guards
+ * its fields, except that the thread of a round may read them.
+ */
+final class Cell {
+  private static final int GREET_MS = 2500; // A replica may await an election for 2 s.
+  private static final int DIRECT_MS = 300; // For the master's own address, if forwarding works.
+  private static final int ROUND_PAUSE_MS = 50;
+  private static final int ROUND_PAUSE_MS_MAX = 500;
+
+  /** A link that leads to the right master, or else an error. The status may be null. */
+  private record Greeting(Link link, JsonObject status, LockdException error) {}
+
+  final Engine engine;
+  List<String> given;
+  String id; // Is empty until a group or the cell itself has named it.
+  Link link;
+  private final Map<Session.Purpose, CompletableFuture<Session>> sessions =
+      new EnumMap<>(Session.Purpose.class);
+  private List<String> learned = List.of();
+  private String name;
+  private long epoch;
+  private CompletableFuture<Link> round;
+  private int failedRounds;
+
+  Cell(Engine engine, List<String> given, String id) {
+    this.engine = engine;
+    this.given = given;
+    this.id = id;
+  }
+
+  boolean isConnected() {
+    return link != null && link.isOpen();
+  }
+
+  /** Tries each address once. If each has refused the settings, the error is "denied". */
+  CompletableFuture<Link> connect() {
+    if (isConnected()) {
+      return CompletableFuture.completedFuture(link);
+    }
+    if (round == null) {
+      Set<String> addresses = new LinkedHashSet<>(given);
+      addresses.addAll(learned);
+      if (link != null && addresses.remove(link.address)) {
+        addresses.add(link.address); // The replica that has just failed may be silent.
+      }
+      round = new CompletableFuture<>();
+      engine.background(() -> tryAll(addresses));
+    }
+    return round;
+  }
+
+  /** The session for this purpose, or null. */
+  Session live(Session.Purpose purpose) {
+    CompletableFuture<Session> opened = sessions.get(purpose);
+    Session session = opened != null && opened.isDone() && !opened.isCompletedExceptionally()
+        ? opened.join() : null;
+    return session != null && session.endReason == null ? session : null;
+  }
+
+  /** Returns the session, or else one attempt to open it, which concurrent calls share. */
+  CompletableFuture<Session> open(Session.Purpose purpose) {
+    if (!sessions.containsKey(purpose) || sessions.get(purpose).isDone() && live(purpose) == null) {
+      Settings settings = engine.settings;
+      JsonObject params = Json.of("lease_ms", settings.lease.toMillis(), "label", settings.label);
+      sessions.put(purpose, connect().thenCompose(to -> {
+        long sentAt = Clock.now();
+        return to.send("session.open", params)
+            .thenApply(opened -> engine.add(new Session(this, opened, sentAt)));
+      }));
+    }
+    return sessions.get(purpose);
+  }
+
+  private void tryAll(Set<String> addresses) throws InterruptedException {
+    if (failedRounds > 0) {
+      Clock.pause(Clock.backoff(ROUND_PAUSE_MS, ROUND_PAUSE_MS_MAX, failedRounds), Clock.NEVER);
+    }
+    List<String> troubles = new ArrayList<>();
+    String code = LockdException.DENIED;
+    for (String address : addresses) {
+      Greeting greeting = tryAddress(address);
+      if (greeting.link() != null) {
+        endRound(greeting).complete(greeting.link());
+        return;
+      }
+      troubles.add(greeting.error().getMessage());
+      code = greeting.error().is(LockdException.UNAVAILABLE) ? LockdException.UNAVAILABLE : code;
+    }
+    String message = "no master is reachable: " + String.join("; ", troubles);
+    if (failedRounds == 0 && !engine.closed) {
+      Engine.log(message);
+    }
+    JsonObject advice = Json.of("retry", "same");
+    endRound(null).completeExceptionally(new LockdException(code, message, advice));
+  }
+
+  private CompletableFuture<Link> endRound(Greeting success) {
+    synchronized (engine) {
+      failedRounds = success == null ? failedRounds + 1 : 0;
+      if (success != null) {
+        link = success.link();
+        link.established = true;
+        name = Json.text(success.status(), "cell");
+        id = Json.text(success.status(), "cell_id");
+        epoch = Json.number(success.status(), "epoch");
+        learned = Json.objects(success.status(), "members").stream()
+            .map(member -> Json.text(member, "client"))
+            .filter(address -> !address.isEmpty() && !engine.onlyGiven).toList();
+        engine.connected(this);
+      }
+      CompletableFuture<Link> ended = round;
+      round = null;
+      return ended;
+    }
+  }
+
+  /** Greets the master that the replica leads to, preferably at its own address. */
+  private Greeting tryAddress(String address) throws InterruptedException {
+    Greeting first = greet(address, GREET_MS);
+    JsonObject status = first.status();
+    if (status == null || engine.onlyGiven || !status.has("master")
+        || Json.text(status, "master").equals(address)
+        || !status.has("via") && Json.flag(status, "serving")) {
+      return first;
+    }
+    Greeting direct =
+        greet(Json.text(status, "master"), first.link() != null ? DIRECT_MS : GREET_MS);
+    if (direct.link() != null && first.link() != null) {
+      first.link().drop("replaced");
+    }
+    return direct.link() != null ? direct : first;
+  }
+
+  private Greeting greet(String address, int limitMs) throws InterruptedException {
+    Link to;
+    String credential;
+    try {
+      credential = Identity.credential(engine.settings);
+      to = new Link(address, engine.settings, limitMs, engine.threads);
+    } catch (LockdException e) {
+      return new Greeting(null, null, e);
+    }
+    long deadline = Clock.now() + limitMs;
+    // Without forwarding, the status still names the master.
+    var isOld = to.send("client.forward", new JsonObject()).handle(
+        (result, error) -> error instanceof LockdException e && e.is("method_not_found"));
+    var identified = credential == null ? CompletableFuture.completedFuture(new JsonObject())
+        : to.send("client.identify", Json.of("credential", credential));
+    var answered = to.send("cell.status", new JsonObject());
+    try {
+      if (Link.await(isOld, deadline)) {
+        throw new LockdException(LockdException.DENIED, "this client needs lockd 0.4.0 or later");
+      }
+      Link.await(identified, deadline);
+      JsonObject status = Link.await(answered, deadline);
+      String flaw = flawOf(status);
+      return flaw == null ? new Greeting(to, status, null)
+          : new Greeting(null, status, to.drop(flaw));
+    } catch (LockdException e) {
+      String code = e.is(LockdException.DENIED) ? e.code() : LockdException.UNAVAILABLE;
+      return new Greeting(null, null, to.close(code, e.getMessage()));
+    } catch (TimeoutException e) {
+      return new Greeting(null, null, to.drop("no answer"));
+    } catch (RuntimeException e) {
+      return new Greeting(null, null, to.drop("its status is malformed"));
+    }
+  }
+
+  private String flawOf(JsonObject status) {
+    // A cell keeps its name, but gets a new id when it is recovered.
+    if (name != null ? !Json.text(status, "cell").equals(name)
+        : !id.isEmpty() && !Json.text(status, "cell_id").equals(id)) {
+      return "it belongs to a different cell, " + status.get("cell");
+    }
+    if (!Json.flag(status, "serving")) {
+      return "it isn't the master, and can't forward to one";
+    }
+    boolean isStale = Json.number(status, "epoch") < epoch;
+    return isStale ? "its master is older than one already seen" : null;
+  }
+}

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package lockd;
+
+import java.io.FileInputStream;
+import java.io.IOException;
+import java.io.InputStream;
+import java.nio.charset.StandardCharsets;
+import java.time.Duration;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.function.LongSupplier;
+
+/**
+ * A monotonic clock, in milliseconds, that also runs while the machine sleeps.
+ *
+ * <p>The uptime includes sleep, but is coarse and slow to read. The clock therefore reads it only
+ * when the wall clock has jumped, which it does after every sleep.
+ */
+final class Clock {
+  static final long NEVER = Long.MAX_VALUE;
+  private static final long JUMP_MS = 20;
+  private static final Clock SYSTEM =
+      new Clock(() -> System.nanoTime() / 1_000_000, System::currentTimeMillis, Clock::uptime);
+
+  private final LongSupplier monotonic;
+  private final LongSupplier wall;
+  private final LongSupplier sinceBoot;
+  private final long origin;
+  private final long bootOffset;
+  private long wallOffset;
+  private long slept;
+
+  Clock(LongSupplier monotonic, LongSupplier wall, LongSupplier sinceBoot) {
+    this.monotonic = monotonic;
+    this.wall = wall;
+    this.sinceBoot = sinceBoot;
+    bootOffset = sinceBoot.getAsLong() - monotonic.getAsLong();
+    origin = monotonic.getAsLong() - 1; // Times are above 0.
+    wallOffset = wall.getAsLong() - monotonic.getAsLong();
+  }
+
+  synchronized long read() {
+    long at = monotonic.getAsLong();
+    long offset = wall.getAsLong() - at;
+    if (Math.abs(offset - wallOffset) > JUMP_MS) {
+      slept = Math.max(slept, sinceBoot.getAsLong() - monotonic.getAsLong() - bootOffset);
+      wallOffset = offset;
+    }
+    return at - origin + slept;
+  }
+
+  static long now() {
+    return SYSTEM.read();
+  }
+
+  /** The deadline for a timeout. */
+  static long after(Duration timeout) {
+    return timeout.toDays() > 365_000 ? NEVER : now() + timeout.toMillis();
+  }
+
+  /** Sleeps for between a half and one and a half times this long, but not beyond the deadline. */
+  static void pause(long ms, long deadline) throws InterruptedException {
+    long jittered = ms / 2 + ThreadLocalRandom.current().nextLong(ms + 1);
+    Thread.sleep(Math.max(0, Math.min(jittered, deadline - now())));
+  }
+
+  /** Doubles firstMs for each failure, up to limitMs. */
+  static long backoff(long firstMs, long limitMs, int failures) {
+    return Math.min(firstMs << Math.min(failures, 16), limitMs);
+  }
+
+  /** Without Linux's uptime, setting the wall clock forward also shortens a lease. */
+  private static long uptime() {
+    try (InputStream file = new FileInputStream("/proc/uptime")) {
+      String seconds = new String(file.readAllBytes(), StandardCharsets.US_ASCII).split(" ")[0];
+      return (long) (Double.parseDouble(seconds) * 1000);
+    } catch (IOException e) {
+      return System.currentTimeMillis();
+    }
+  }
+}

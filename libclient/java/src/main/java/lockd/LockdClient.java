@@ -1,0 +1,184 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package lockd;
+
+import com.google.gson.JsonObject;
+import java.nio.charset.StandardCharsets;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeoutException;
+
+/**
+ * A client of lockd, a service for distributed locks, elections and small files.
+ *
+ * <pre>{@code
+ * try (LockdClient client = LockdClient.connect();
+ *      HeldLock lock = client.lock("backup").interruptOnLoss().acquire()) {
+ *   backUp(lock.token());
+ * }
+ * }</pre>
+ *
+ * <p>A name is full, as in "/ls/prod/conf/port", or short, as in "conf/port". The client opens its
+ * sessions when it needs them, renews them, and replaces them after they have expired. It retries
+ * calls across failovers, and a write takes effect at most once. An interrupted write may still
+ * take effect. Any number of threads may share a client.
+ */
+public final class LockdClient implements AutoCloseable {
+  final Engine engine;
+
+  private LockdClient(Engine engine) {
+    this.engine = engine;
+  }
+
+  /** Connects as the LOCKD_* variables describe. */
+  public static LockdClient connect() throws InterruptedException {
+    return connect(new Settings());
+  }
+
+  /** Connects to a cell, or to any cell of a group. Fails after the timeout. */
+  public static LockdClient connect(Settings settings) throws InterruptedException {
+    LockdClient client = new LockdClient(new Engine(settings.complete()));
+    long deadline = client.deadline();
+    var trouble = new LockdException(LockdException.UNAVAILABLE, "no replica has answered in time");
+    try {
+      while (trouble.is(LockdException.UNAVAILABLE)) {
+        CompletableFuture<Link> round;
+        synchronized (client.engine) {
+          round = client.engine.route("").connect();
+        }
+        try {
+          Link.await(round, deadline);
+          return client;
+        } catch (LockdException e) {
+          trouble = e;
+        }
+      }
+    } catch (TimeoutException expected) {
+      // The last round's error explains it.
+    } catch (InterruptedException e) {
+      client.close();
+      throw e;
+    }
+    client.close();
+    throw trouble;
+  }
+
+  /** Releases all locks, so stop using them first. */
+  @Override
+  public void close() {
+    engine.close();
+  }
+
+  /** Describes a lock, or an election to campaign in. */
+  public LockRequest lock(String name) {
+    return new LockRequest(this, name);
+  }
+
+  /** Whether any client still holds a lock under this sequencer. */
+  public boolean isHeld(String sequencer) throws InterruptedException {
+    JsonObject params = Json.of("sequencer", sequencer);
+    Call call = new Call(engine, "lock.check", Names.lockOf(sequencer), null, params);
+    return Json.flag(call.complete(deadline()), "valid");
+  }
+
+  public Optional<Observer.Leader> leader(String name) throws InterruptedException {
+    return leader(name, deadline());
+  }
+
+  Optional<Observer.Leader> leader(String name, long deadline) throws InterruptedException {
+    return find("node.get", name, Json.of("leader", true), deadline)
+        .filter(result -> result.has("leader"))
+        .map(result -> new Observer.Leader(Json.number(result, "leader"), Node.of(result)));
+  }
+
+  public Observer observe(String name) throws InterruptedException {
+    return new Observer(this, name);
+  }
+
+  public Watch.Request watch(String name) {
+    return new Watch.Request(this, name);
+  }
+
+  /** Reads a file, unless it is missing. */
+  public Optional<Node> get(String name) throws InterruptedException {
+    return find("node.get", name, new JsonObject(), deadline()).map(Node::of);
+  }
+
+  /** Like get(), but without the content, and also for a directory. */
+  public Optional<Node> stat(String name) throws InterruptedException {
+    return find("node.stat", name, new JsonObject(), deadline()).map(Node::of);
+  }
+
+  /** The names of a directory's children, in byte order. */
+  public List<String> list(String name) throws InterruptedException {
+    List<String> names = new ArrayList<>();
+    for (JsonObject params = Json.of(); ; params = Json.of("after", names.get(names.size() - 1))) {
+      JsonObject page = read("node.list", name, params, deadline());
+      if (page.has("group_epoch") && Names.top(Names.full(name)).isEmpty()) {
+        throw new LockdException(
+            "not_possible", "a group's root spans its cells; use `lockctl ls`");
+      }
+      Json.objects(page, "entries").forEach(entry -> names.add(Json.text(entry, "name")));
+      if (!Json.flag(page, "more")) {
+        return names;
+      }
+    }
+  }
+
+  /** Writes a file, and creates it and its directories if necessary. */
+  public Node put(String name, byte[] content, WriteOption... options) throws InterruptedException {
+    return execute(Op.put(name, content, options)).orElseThrow();
+  }
+
+  /** Writes the text as UTF-8. */
+  public Node put(String name, String text, WriteOption... options) throws InterruptedException {
+    return put(name, text.getBytes(StandardCharsets.UTF_8), options);
+  }
+
+  /** Deletes a file or an empty directory. Fails with "locked" while its lock is in use. */
+  public void delete(String name, WriteOption... options) throws InterruptedException {
+    execute(Op.delete(name, options));
+  }
+
+  public Transaction transaction() {
+    return new Transaction(this);
+  }
+
+  long deadline() {
+    return Clock.after(engine.settings.timeout);
+  }
+
+  JsonObject write(String method, String name, JsonObject params) throws InterruptedException {
+    return new Call(engine, method, name, Session.Purpose.WRITES, params).complete(deadline());
+  }
+
+  private Optional<Node> execute(Op operation) throws InterruptedException {
+    JsonObject params = operation.params;
+    String name = Json.text(params, "name");
+    if (params.has("if_held")
+        && !Names.top(Names.lockOf(Json.text(params, "if_held"))).equals(Names.top(name))) {
+      return transaction().then(operation).commit().results().get(0); // It may span two cells.
+    }
+    return Optional.of(Node.of(write("node." + params.remove("op").getAsString(), name, params)));
+  }
+
+  private JsonObject read(String method, String name, JsonObject params, long deadline)
+      throws InterruptedException {
+    Json.set(params, "name", Names.full(name));
+    return new Call(engine, method, Names.full(name), null, params).complete(deadline);
+  }
+
+  private Optional<JsonObject> find(String method, String name, JsonObject params, long deadline)
+      throws InterruptedException {
+    try {
+      return Optional.of(read(method, name, params, deadline));
+    } catch (LockdException e) {
+      if (e.is("no_node")) {
+        return Optional.empty();
+      }
+      throw e;
+    }
+  }
+}

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package lockd;
+
+import static org.junit.Assert.assertEquals;
+import static org.junit.Assert.assertFalse;
+import static org.junit.Assert.assertThrows;
+import static org.junit.Assert.assertTrue;
+
+import com.google.gson.JsonArray;
+import com.google.gson.JsonParser;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.BitSet;
+import java.util.List;
+import java.util.Random;
+import lockd.testing.TemporaryCell;
+import org.junit.Test;
+
+/** What the tests with real cells, in tests/process/clients, can't reach. */
+public class ClientTest {
+  private long monotonic = -5;
+  private long wall = 1_000_000_000_000L;
+  private long sinceBoot = 700;
+
+  @Test
+  public void theClockCountsSleepButNoChangeOfTheWallClock() {
+    Clock clock = new Clock(() -> monotonic, () -> wall, () -> sinceBoot);
+    long start = clock.read();
+    wall += 3_600_000;
+    assertEquals(start, clock.read());
+    wall += 60_000;
+    sinceBoot += 60_000;
+    assertEquals(start + 60_000, clock.read());
+    monotonic += 7;
+    sinceBoot += 7;
+    wall -= 1_000_000_000;
+    assertEquals(start + 60_007, clock.read());
+  }
+
+  @Test
+  public void acknowledgementsCoverExactlyTheFinishedNumbers() {
+    Random random = new Random(1);
+    Session session = new Session(null, Json.of(), 0);
+    List<Long> open = new ArrayList<>();
+    BitSet finished = new BitSet();
+    for (int round = 0; round < 200; round++) {
+      while (!open.isEmpty() && random.nextInt(4) > 0) {
+        long number = open.remove(random.nextInt(open.size()));
+        session.finish(number);
+        finished.set((int) number);
+      }
+      for (int count = 1 + random.nextInt(8); count > 0; count--) {
+        open.add(session.takeNumber());
+      }
+      BitSet acknowledged = new BitSet();
+      for (int turn = 0; turn < 2 + open.size() / 16; turn++) {
+        StringBuilder text = new StringBuilder();
+        session.appendAck(text);
+        JsonArray ack = JsonParser.parseString(text.toString()).getAsJsonArray();
+        acknowledged.set(1, ack.remove(0).getAsInt() + 1);
+        assertTrue(ack.size() <= 16);
+        ack.forEach(range -> acknowledged.set(range.getAsJsonArray().get(0).getAsInt(),
+            range.getAsJsonArray().get(1).getAsInt() + 1));
+      }
+      assertEquals(finished, acknowledged);
+    }
+  }
+
+  @Test
+  public void lossInterruptsTheHolder() throws Exception {
+    try (TemporaryCell cell = new TemporaryCell()) {
+      LockdClient client = cell.connect(new Settings().lease(Duration.ofSeconds(3)));
+      HeldLock lock = client.lock("a").interruptOnLoss().acquire();
+      cell.expire("a");
+      assertThrows(InterruptedException.class, () -> Thread.sleep(60_000));
+      assertTrue(lock.lost().isDone());
+      assertEquals("lock_lost", assertThrows(LockdException.class, lock::close).code());
+    }
+  }
+
+  @Test
+  public void anInterruptedThreadStillReleasesItsLock() throws Exception {
+    try (TemporaryCell cell = new TemporaryCell()) {
+      LockdClient client = cell.connect(new Settings());
+      HeldLock lock = client.lock("a").acquire();
+      Thread.currentThread().interrupt();
+      lock.close();
+      assertTrue(Thread.interrupted());
+      assertFalse(client.isHeld(lock.sequencer()));
+    }
+  }
+}
