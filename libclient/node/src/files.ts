@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import { invalid } from "./errors";
+import type { Params } from "./link";
+import type { Held } from "./lock";
+import { checkText, fullName } from "./names";
+
+/** A string is stored as UTF-8. */
+export type Content = string | Uint8Array;
+
+/** A held lock, or its sequencer. */
+export type Guard = Held | string;
+
+export interface Stat {
+  readonly kind: "file" | "directory";
+  /** Is higher each time the name is created again. */
+  readonly instance: number;
+  /** Counts the writes, from 1. */
+  readonly generation: number;
+  /** The cell's revision at the last change. */
+  readonly revision: number;
+  readonly size: number;
+  readonly modified: Date;
+}
+
+export interface File {
+  readonly content: Uint8Array;
+  /** The content, decoded as UTF-8. */
+  readonly text: string;
+  readonly stat: Stat;
+}
+
+export interface CallOptions {
+  signal?: AbortSignal;
+  /** Replaces the client's timeout. */
+  timeoutMs?: number;
+}
+
+export interface DeleteOptions {
+  /** Fail with `conflict` unless the file has this generation. */
+  ifGeneration?: number;
+  /** Fail with `not_held` unless this lock is still held when the cell executes the write. */
+  guard?: Guard;
+}
+
+/** With `ifGeneration` 0, the file must not exist yet, or else the error is `exists`. */
+export interface PutOptions extends DeleteOptions {
+  /** Delete the file when it hasn't been written for this long. */
+  ttlMs?: number;
+}
+
+export type Condition =
+  | { name: string; exists: boolean }
+  | { name: string; generation: number }
+  | { name: string; content: Content }
+  | { name: string; locked: boolean }
+  | { held: Guard };
+
+export type Operation =
+  | ({ put: string; content: Content } & PutOptions)
+  | ({ delete: string } & DeleteOptions)
+  | { get: string };
+
+/** If all conditions hold, the cell atomically executes `then`, and otherwise `else`. */
+export interface Transaction {
+  if?: readonly Condition[];
+  then?: readonly Operation[];
+  else?: readonly Operation[];
+}
+
+export interface TransactionResult {
+  /** Whether the conditions held. */
+  readonly succeeded: boolean;
+  /** One for each executed operation.  A `put` has only `stat`; a missing file has nothing. */
+  readonly results: readonly Partial<File>[];
+}
+
+/** @internal */
+export interface WireContent {
+  readonly content?: string;
+  readonly content_base64?: string;
+}
+
+/** @internal */
+export interface WireFile extends WireContent {
+  readonly stat: Omit<Stat, "modified"> & { readonly modified_ms: number };
+}
+
+/** @internal */
+export function decodeContent(wire: WireContent): Pick<File, "content" | "text"> | undefined {
+  const encoded = wire.content ?? wire.content_base64;
+  if (encoded === undefined) {
+    return undefined;
+  }
+  const content = Buffer.from(encoded, wire.content === undefined ? "base64" : "utf8");
+  return { content, text: wire.content ?? content.toString() };
+}
+
+/** @internal */
+export function decodeFile(wire: WireFile): File {
+  const { kind, instance, generation, revision, size, modified_ms } = wire.stat;
+  const stat = { kind, instance, generation, revision, size, modified: new Date(modified_ms) };
+  return { content: new Uint8Array(), text: "", ...decodeContent(wire), stat };
+}
+
+function encodeContent(content: Content): string {
+  if (typeof content !== "string" && !(content instanceof Uint8Array)) {
+    throw invalid("content must be a string or a Uint8Array");
+  }
+  return Buffer.from(content).toString("base64");
+}
+
+/** @internal */
+export function sequencerOf(guard: Guard): string {
+  return checkText("a sequencer", typeof guard === "string" ? guard : guard.sequencer);
+}
+
+/** @internal */
+export function encodeCondition(condition: Condition): Params {
+  if ("held" in condition) {
+    return { held: sequencerOf(condition.held) };
+  }
+  const name = fullName(condition.name);
+  return "content" in condition
+    ? { name, content_base64: encodeContent(condition.content) }
+    : { ...condition, name };
+}
+
+/** @internal */
+export interface WireOperation extends Params {
+  op: string;
+  name: string;
+  if_held?: string;
+}
+
+/** @internal */
+export function encodeOperation(operation: Operation): WireOperation {
+  if ("get" in operation) {
+    return { op: "get", name: fullName(operation.get) };
+  }
+  const { guard, ifGeneration } = operation;
+  const conditions = {
+    if_generation: ifGeneration,
+    if_held: guard === undefined ? undefined : sequencerOf(guard),
+  };
+  if ("delete" in operation) {
+    return { op: "delete", name: fullName(operation.delete), ...conditions };
+  }
+  return {
+    op: "put",
+    name: fullName(operation.put),
+    content_base64: encodeContent(operation.content),
+    parents: true,
+    ttl_ms: operation.ttlMs === undefined ? undefined : Math.round(operation.ttlMs),
+    ...conditions,
+  };
+}

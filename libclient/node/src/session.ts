@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import type { Params } from "./link";
+import type { Master } from "./master";
+import { now } from "./time";
+
+const DRIFT = 0.01;
+const MARGIN_MS_MAX = 3000; // The program's time to stop before the lease really ends.
+const ACK_RANGES_MAX = 16;
+const WINDOW = 128; // Attempts in flight.  The cell stores at most 256 unacknowledged outcomes.
+
+/** The request numbers of a session, and their acknowledgement. */
+export class Numbers {
+  private last = 0;
+  private readonly open: number[] = []; // Ascending.
+  private turn = 0; // Where in `open` the next acknowledgement continues.
+
+  take(): number {
+    this.open.push(++this.last);
+    return this.last;
+  }
+
+  /** The command won't be sent again. */
+  finish(number: number): void {
+    this.open.splice(this.open.indexOf(number), 1);
+  }
+
+  /** The `ack` of an open command: the floor, and in turns the gaps between open numbers. */
+  ack(): (number | number[])[] {
+    const { open } = this;
+    const ack: (number | number[])[] = [(open[0] ?? 1) - 1];
+    let at = this.turn + 1 < open.length ? this.turn : 0;
+    for (; at + 1 < open.length && ack.length <= ACK_RANGES_MAX; at++) {
+      const first = (open[at] ?? 0) + 1;
+      const last = (open[at + 1] ?? 0) - 1;
+      if (first <= last) {
+        ack.push([first, last]);
+      }
+    }
+    this.turn = ack.length > ACK_RANGES_MAX ? at : 0;
+    return ack;
+  }
+}
+
+export interface Opened {
+  readonly session: string;
+  readonly session_id: string;
+  readonly lease_ms: number;
+}
+
+/** A session in one cell. */
+export class Session {
+  readonly numbers = new Numbers();
+  readonly key: string;
+  readonly id: string;
+  leaseMs = 0;
+  /** Until when the program may rely on the session's locks. */
+  safeUntil = -Infinity;
+  keepAliveAt: number;
+  /** Why the client no longer renews the session. */
+  endReason: string | undefined;
+
+  /** The sessions in other cells to which its locks may pass. */
+  partners: Session[] = [];
+  /** The cell has confirmed `partners`.  Otherwise a request to change them may take effect. */
+  bindingKnown = true;
+  /** When the binding last changed; Infinity while it is changing. */
+  boundAt = 0;
+
+  private inFlight = 0;
+  private readonly queue = new Set<() => void>();
+
+  constructor(readonly master: Master, opened: Opened, sentAt: number) {
+    this.key = opened.session;
+    this.id = opened.session_id;
+    this.renew(sentAt, opened.lease_ms);
+    this.keepAliveAt = sentAt + this.leaseMs / 3;
+  }
+
+  renew(sentAt: number, leaseMs: number): void {
+    const safeMs = leaseMs * (1 - DRIFT) - Math.min(leaseMs / 4, MARGIN_MS_MAX);
+    this.leaseMs = leaseMs;
+    this.safeUntil = Math.max(this.safeUntil, sentAt + safeMs);
+  }
+
+  isSafe(forMs = 0): boolean {
+    return this.endReason === undefined && now() + forMs < this.safeUntil;
+  }
+
+  /** Adds this session to `sessions`, and all to which its locks may pass. */
+  reach(sessions: Session[] = []): Session[] {
+    const seen = new Set<Session>([this]);
+    seen.forEach((session) => session.partners.forEach((partner) => seen.add(partner)));
+    return [...new Set([...sessions, ...seen])];
+  }
+
+  /** The parameters that make a request a command of this session. */
+  stamp(params: Params, request: number): Params {
+    return { ...params, session: this.key, request, ack: this.numbers.ack(), at_root: true };
+  }
+
+  /** Takes a place in the window.  Returns a promise only if the window is full. */
+  enter(): Promise<void> | undefined {
+    return this.inFlight++ < WINDOW ? undefined : new Promise((resolve) => this.queue.add(resolve));
+  }
+
+  leave(): void {
+    this.inFlight--;
+    for (const next of this.queue) {
+      this.queue.delete(next);
+      next();
+      return;
+    }
+  }
+}

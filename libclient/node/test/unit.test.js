@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the tests with real cells, in tests/process/clients, can't reach.
+"use strict";
+
+const assert = require("node:assert/strict");
+const { test } = require("node:test");
+const { setTimeout: sleep } = require("node:timers/promises");
+const { Numbers } = require("../dist/session");
+const { TemporaryCell } = require("../dist/testing");
+const { leaseClock } = require("../dist/time");
+
+test("the clock counts a sleep, but no change of the wall clock", () => {
+  let [monotonic, wall, sinceBoot] = [5, 1e12, 700];
+  const now = leaseClock(() => monotonic, () => wall, () => sinceBoot);
+  const start = now();
+  wall += 3_600_000;
+  assert.equal(now(), start);
+  [wall, sinceBoot] = [wall + 60_000, sinceBoot + 60_000];
+  assert.equal(now(), start + 60_000);
+  [monotonic, wall, sinceBoot] = [monotonic + 7, wall - 1e9, sinceBoot + 7];
+  assert.equal(now(), start + 60_007);
+});
+
+test("acknowledgements cover no open number, and in turns every finished one", () => {
+  let seed = 1;
+  const below = (limit) => (seed = (seed * 48271) % 2147483647) % limit;
+  const numbers = new Numbers();
+  const open = [];
+  for (let round = 0; round < 200; round++) {
+    while (open.length > 0 && below(4) > 0) {
+      numbers.finish(open.splice(below(open.length), 1)[0]);
+    }
+    for (let count = 1 + below(8); count > 0; count--) {
+      open.push(numbers.take());
+    }
+    const acknowledged = new Set();
+    for (let turn = 0; turn < 2 + open.length / 16; turn++) {
+      const [floor, ...ranges] = numbers.ack();
+      assert.ok(ranges.length <= 16);
+      for (const [first, last] of [[1, floor], ...ranges]) {
+        for (let number = first; number <= last; number++) {
+          acknowledged.add(number);
+        }
+      }
+    }
+    assert.ok(open.every((number) => !acknowledged.has(number)));
+    assert.equal(acknowledged.size + open.length, open.at(-1));
+  }
+});
+
+async function withCell(t) {
+  const server = await TemporaryCell.start();
+  t.after(() => server.stop());
+  return server;
+}
+
+test("a blocked event loop doesn't hide a loss", async (t) => {
+  const cell = await (await withCell(t)).connect({ leaseMs: 2000 });
+  const work = ({ signal }) => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1500);
+    assert.ok(signal.aborted);
+  };
+  await assert.rejects(cell.withLock("a", work),
+    (error) => error.code === "lock_lost" && error.cause === undefined);
+});
+
+test("withLock() reports the loss that has aborted its work", async (t) => {
+  const server = await withCell(t);
+  const cell = await server.connect({ leaseMs: 3000 });
+  const work = ({ signal }) => Promise.all([server.expire("a"), sleep(60_000, 0, { signal })]);
+  await assert.rejects(cell.withLock("a", work),
+    (error) => error.code === "lock_lost" && error.cause.name === "AbortError");
+});
+
+test("withLock() releases the lock and passes on the error of its work", async (t) => {
+  const cell = await (await withCell(t)).connect();
+  await assert.rejects(cell.withLock("a", () => JSON.parse("")), SyntaxError);
+  assert.ok(await cell.tryLock("a"));
+});
