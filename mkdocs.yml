@@ -22,6 +22,9 @@ nav:
       - Shell: guides/shell.md
       - Python: guides/python.md
       - Python in servers: guides/python-servers.md
+      - Go: guides/go.md
+      - Java: guides/java.md
+      - Node: guides/node.md
       - C: guides/c.md
       - guides/leader-election.md
       - guides/semaphores.md
@@ -53,6 +56,7 @@ nav:
   - Reference:
       - reference/manual-pages.md
       - Python: reference/python.md
+      - reference/native-clients.md
       - reference/clients.md
       - reference/guarantees.md
       - reference/guarantees-reads.md

@@ -37,7 +37,7 @@ readonly FIRST_SEED=1000000 SLICE_SECONDS_MAX=7200
 readonly STAGES=(daemon:1 libraries:1 lite:4 full:2 asan:1 full-asan:1 group:20 group-calm:1
     group-asan:1 sweep:1 shares:1 mutants:1 models:1 fuzz:1 chaos:1 group-chaos:1 released:1
     threads:1 valgrind:1 clang:1 analyser:1 musl:1 aarch64:1 coverage:1 browser:1 alerts:1
-    hostile:1 slow-parts:1)
+    hostile:1 slow-parts:1 languages:1)
 
 usage() {
     sed -n '4,18s/^# \{0,1\}//p' "${BASH_SOURCE[0]}"
@@ -188,6 +188,10 @@ run_stage() {
             with_plain tools/dev/chaos.sh --control lying &&
             with_plain tools/dev/chaos.sh --seed $seed --minutes 10 &&
             with_plain tools/dev/chaos.sh --seed $seed --minutes 3 --plain
+        ;;
+    languages)
+        with_plain tools/dev/clients.sh build &&
+            with_plain tools/dev/chaos.sh --workload languages --seed $seed --minutes 10
         ;;
     group-chaos)
         with_plain tools/dev/chaos.sh --workload moves --tight --restore --steps 120 --seed $seed &&

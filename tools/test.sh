@@ -6,7 +6,7 @@
 #     tools/test.sh         unit tests, transcripts, simulated cells and cells of real daemons, with
 #                           the build in build/; about five minutes on two processors
 #     tools/test.sh --all   all the rest: the slow tests, sanitizers, static analysis, thousands of
-#                           seeds, models, mutants, chaos and packages; about 30 minutes
+#                           seeds, models, mutants, chaos and packages; about 35 minutes
 #
 # A commit always gets the same checks, and none has a second try.  tools/nightly.sh runs new seeds.
 # The last line is `N passed, N failed`, followed by `, N skipped` if cases were skipped.
@@ -74,6 +74,17 @@ meson_tests() {
     cat "$results/$logbase.tap" >>"$cases"
 }
 
+# The clients for Go, Java and Node.
+native_clients() {
+    local -x LOCKD_BUILD=build
+    named_case "clients: their packages build and install" tools/dev/clients.sh build || return
+    named_case "clients: their linters find nothing" tools/dev/clients.sh lint
+    named_case "clients: their unit tests pass" tools/dev/clients.sh unit
+    meson_tests build clients $((jobs + 1)) --suite clients
+    named_case "chaos: clients in five languages contend for locks that move" \
+        tools/dev/chaos.sh --workload languages
+}
+
 # What takes all processors.
 compute() {
     local tool locksim=build/tests/sim/locksim locksim_asan=build-test/tests/sim/locksim
@@ -83,6 +94,7 @@ compute() {
         named_case "static analysis: $tool finds nothing" \
             tools/dev/analyse.sh --build build "$tool"
     done
+    native_clients
     named_case "manual: MkDocs builds its site without a warning" \
         mkdocs build --strict
     meson_tests build-test tests "$jobs" --no-suite lint --no-suite process --no-suite sim \
@@ -183,6 +195,7 @@ fi
 
 need_packages "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}" "${PACKAGE_PACKAGES[@]}" \
     "${DRILL_PACKAGES[@]}" || exit 1
+need_client_packages || exit 1
 need_programs prometheus "$root/build-prometheus" || exit 1
 need_programs haproxy "$root/build-haproxy" || exit 1
 title "Builds"

@@ -37,7 +37,7 @@ process_runner = files('run.py')
 # The suite `slow` is left to `tools/test.sh --all`.
 slow_process_tests = [
   'daemon', 'upgrade', 'group', 'group_lost', 'job', 'released', 'trees', 'packages',
-  'lockbench', 'conformance', 'builds', 'scenarios', 'crash', 'liblockd', 'hostile_watch',
+  'lockbench', 'conformance', 'broken_clients', 'builds', 'scenarios', 'crash', 'liblockd', 'hostile_watch',
   'operator', 'tls_drills', 'access_drills', 'hold', 'recovery', 'looking', 'twophase_links', 'hostile',
   'lockctl_acl', 'grants', 'fencing', 'disk', 'archives', 'install', 'read_levels', 'limits', 'handover',
   'slips', 'overload', 'pause', 'notify', 'top', 'old_copy', 'listings', 'backup_levels',
@@ -49,7 +49,7 @@ slow_process_tests = [
   'group_moves',
 ]
 process_tests = slow_process_tests + [
-  'acl_copies', 'simple_client',
+  'acl_copies', 'simple_client', 'scripted_cell',
   'files', 'sync', 'implicit', 'guides', 'one_address',
   'ending', 'rollout', 'signals', 'ephemeral_library',
   'lock', 'identity', 'founding', 'sessions', 'cache', 'tls', 'lockctl', 'twophase', 'audit', 'access',
@@ -92,5 +92,12 @@ if get_option('b_sanitize') == 'none'
     test('process-' + name, python, args: [process_runner, meson.project_build_root(), arguments],
          depends: unsanitized_needs, suite: ['process', 'unsanitized'], protocol: 'tap',
          timeout: 0, priority: process_tests.length())
+  endforeach
+
+  # These skip their cases unless tools/dev/clients.sh has built the packages.
+  foreach name : ['cell', 'conformance', 'group', 'guides', 'settings']
+    test('process-client_' + name, python, suite: ['clients', 'slow'], protocol: 'tap',
+         args: [process_runner, meson.project_build_root(), 'client_' + name],
+         depends: process_needs, timeout: 0)
   endforeach
 endif

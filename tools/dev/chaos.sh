@@ -4,7 +4,8 @@
 # chaos.sh -- injects faults of machines, disks and networks into cells of real processes,
 # and checks what their clients saw.  Each replica has a network namespace of its own.
 #
-#     tools/dev/chaos.sh [--workload cell|moves|transfers] [--steps N | --minutes M] [--seed S]
+#     tools/dev/chaos.sh [--workload cell|moves|transfers|languages] [--steps N | --minutes M]
+#                        [--seed S]
 #
 # --help lists all options; docs/internals/testing.md describes the test.  Build first, without
 # sanitizers; LOCKD_BUILD is the build's folder (default: build).  Everything runs in
@@ -57,6 +58,10 @@
 #   - No read is stale, and no reservation or decision is left behind.
 #   - No call fails, except with an unknown outcome, with the end of its session, or with
 #     `overloaded` while a replica lacks space or memory.
+#
+# In the workload `languages`, clients in C, Python, Go, Java and Node contend for the same locks,
+# and write files under them.  The faults are those of `cell`, while the locks keep moving between
+# two cells.  lockcheck(1) judges the history.  Run tools/dev/clients.sh build first.
 #
 # After a run of `moves` or `transfers` has passed, the test checks its own checker.  It plants a
 # violation of each rule in the recorded history, and fails unless the checker finds them all.

@@ -85,7 +85,7 @@ def check_references(root: pathlib.Path) -> Iterator[str]:
 
 
 def check_names(root: pathlib.Path) -> Iterator[str]:
-    source = re.compile(r"[\w/-]+\.(?:c|h|py|sh|pml)")
+    source = re.compile(r"[\w/-]+\.(?:c|h|py|sh|pml|go|java|ts)")
     known = {word for name, text in texts(root).items() if source.fullmatch(name)
              for word in re.findall(r"\w+", text)}
     for page in pages(root):

@@ -21,6 +21,9 @@ TEST_PACKAGES=("${QUICK_TEST_PACKAGES[@]}" clang libclang-rt-14-dev g++ man-db m
     mypy python3-typeshed python3-mesonpy python3-pip sqlite3 jq
     python3-gevent python3-eventlet python3-gunicorn python3-celery python3-flask
     python3-pytest-xdist mkdocs "${RELEASE_PACKAGES[@]}" "${HAPROXY_PACKAGES[@]}")
+# For the clients in libclient/go and libclient/java.
+CLIENT_PACKAGES=(golang-go go-staticcheck default-jdk-headless maven checkstyle libgoogle-gson-java
+    junit4 libsurefire-java libmaven-{compiler,install,jar,resources}-plugin-java)
 PACKAGE_PACKAGES=(dpkg-dev debhelper dh-python fakeroot lintian po-debconf)
 DRILL_PACKAGES=(mmdebstrap systemd-container iproute2)
 
@@ -57,6 +60,11 @@ need_packages() {
     "${as_root[@]}" apt-get -qq update
     "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive \
         apt-get -qq -y --no-install-recommends install "${missing[@]}" >/dev/null </dev/null
+}
+
+# Other distributions of Node bring their own npm, which conflicts with Debian's.
+need_client_packages() {
+    need_packages "${CLIENT_PACKAGES[@]}" && { command -v npm >/dev/null || need_packages npm; }
 }
 
 # need_programs PACKAGE DIR: adds a package's programs to PATH.  Unless it is installed, they are

@@ -22,6 +22,7 @@ sys.dont_write_bytecode = True
 sys.path[0] = str(pathlib.Path(__file__).resolve().parents[1])
 
 from chaos import nemesis
+from chaos.languages import Languages
 from chaos.moves import Moves
 from chaos.net import must
 from chaos.one_cell import CONTROLS, OneCell
@@ -29,7 +30,7 @@ from chaos.run import STEP_S
 from chaos.transfers import Transfers
 from harness.tap import complain
 
-WORKLOADS = {"cell": OneCell, "moves": Moves, "transfers": Transfers}
+WORKLOADS = {"cell": OneCell, "moves": Moves, "transfers": Transfers, "languages": Languages}
 WORKLOAD_OF = {"control": "cell", "gentle": "cell", "restore": "moves", "caches": "transfers"}
 EVIDENCE = tempfile.gettempdir()
 
@@ -42,7 +43,8 @@ def arguments() -> argparse.Namespace:
     add("lockctl", help=argparse.SUPPRESS)
     add("--workload", choices=WORKLOADS, default="cell", help="""cell (default): several faults at a
         time in one cell; moves: directories move between three cells; transfers: clients commit
-        transactions between three cells""")
+        transactions between three cells; languages: clients in five languages contend for locks
+        that move between two cells""")
     add("--steps", "--injections", type=int, metavar="N", help="default: " + ", ".join(
         f"{workload.STEPS} for {name}" for name, workload in WORKLOADS.items()))
     add("--minutes", type=float, help="run for about this long instead")

@@ -108,16 +108,18 @@ class Run(abc.ABC):
         with open(self.folder / "operator.log", "a", encoding="utf-8") as file:
             print(time.monotonic_ns(), text.strip(), file=file)  # The clock of the histories.
 
-    def start_clients(self, workload: str, cells: Sequence[Cell], **options: int) -> None:
-        """Starts four clients, two of which must be forwarded.  Each knows only one of `cells`."""
+    def make_seats(self, cells: Sequence[Cell]) -> list[Seat]:
+        """For four clients, two of which must be forwarded.  Each knows only one of `cells`."""
         forwarded, silent = self.rng.sample((ASKING, LISTENED), 2), self.seed % 2 == 0
         self.log(f"masters {'ignore' if silent else 'refuse'} the clients on {ASKING} and "
                  f"{LISTENED}")
         self.gates = Gates(self.network, self.cells, silent)
         places = zip(itertools.cycle(cells), (DIRECT, DIRECT, *forwarded))
-        seats = [Seat(cell, host, self.network.enter(host), newest_first=number > 0)
-                 for number, (cell, host) in enumerate(places)]
-        self.clients = Clients(self.folder, workload, seats, self.seed, **options)
+        return [Seat(cell, host, self.network.enter(host), newest_first=number > 0)
+                for number, (cell, host) in enumerate(places)]
+
+    def start_clients(self, workload: str, cells: Sequence[Cell], **options: int) -> None:
+        self.clients = Clients(self.folder, workload, self.make_seats(cells), self.seed, **options)
 
     def lockctl(self, *words: Any, master: Machine | None = None) -> subprocess.Popen[bytes]:
         """Starts a lockctl: as root at the local socket of `master`, or as the administrator."""
