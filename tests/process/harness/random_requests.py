@@ -19,7 +19,7 @@ PATHS = (*TOPS, "a/f", "a/g", "b/f", "c/f", "d/f", "a/f/x", "a/", ".group", "acl
          LONGEST_PATH, LONGEST_PATH + "x", LONGEST_PATH[:-16], LONGEST_PATH[:-15], "ü" * 127,
          "<&>", "a" + "/a" * 64, "..", "a//f", "\x01" * 2000, "a\0b", "€" * 30_000)
 PARAMETERS = {  # Those before the bar are always sent, the others sometimes.
-    "node.get": "name | if_instance level cached",
+    "node.get": "name | if_instance level cached leader",
     "node.stat": "name | if_instance level cached",
     "node.list": "name | if_instance level after limit",
     "node.get_acl": "name | if_instance level",
@@ -86,6 +86,7 @@ class Requests:
         self.sessions = ["0" * 15 + "1-" + "0" * 32]
         self.sequencers = ["/ls/local/a/f:exclusive:1"]
         self.revision = 1
+        self.cell_id = "1" * 16
         self.request = 0
         self.snapshot = {}  # The last piece of a backup.
         self.forges = False  # Orders and messages have the id of the cell, so they take effect.
@@ -97,6 +98,7 @@ class Requests:
             self.sequencers = [*self.sequencers[-3:], result["sequencer"]]
         if "checksum" in result and "at" in result:
             self.snapshot = result
+        self.cell_id = result.get("cell_id", self.cell_id)
         self.revision = result.get("revision", self.revision)
 
     def next(self, method=None):
@@ -174,7 +176,7 @@ class Requests:
     def operations(self):
         def operation():
             op = self.pick("put", "put", "create", "delete", "set_acl", "get")
-            return {"op": op, **self.parameters(f"node.{op}", ("numbered", "level", "cached"))}
+            return {"op": op, **self.parameters(f"node.{op}", ("numbered", "level", "cached", "leader"))}
 
         if self.chance(40):
             return [operation()] * self.pick(64, 127, 128, 129)
@@ -184,9 +186,14 @@ class Requests:
         options = {"scope": self.pick("node", "children", "subtree"), "from": self.number(),
                    "kinds": [self.pick("content", "child", "acl", "lock", "delete", "conflict")],
                    "if_instance": self.number(), "content": True, "old_content": True,
-                   "each": True}
+                   "each": True, "cursor": self.cursor()}
         return {"watch": self.number(), "name": self.name(),
                 **{name: value for name, value in options.items() if self.chance(3)}}
+
+    def cursor(self):
+        """Empty, or at any place in this cell's history."""
+        index = self.pick(0, 1, 2, 500, 2**32 - 1)
+        return self.pick("", f"{self.cell_id}{self.number():016x}{index:016x}")
 
     def setting(self):
         quota = {"nodes": self.number(), "bytes": self.number()}
@@ -248,6 +255,7 @@ class Requests:
     def value(self, word):
         choices = {
             "kind": ("file", "directory"), "mode": ("exclusive", "shared"), "cache": (True,),
+            "leader": (True,),
             "sequential": (True,), "create": (True, True, False), "wait_ms": (0, 1, 20, 2**31),
             "ttl_ms": (0, 999, 1000, 2**38), "lease_ms": (999, 1000, 2000, 60_000),
             "lock_delay_ms": (0, 10, 60_000), "after": ("", "a", "x" * 255, "x" * 256, "\0"),

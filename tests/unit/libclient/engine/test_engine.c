@@ -79,7 +79,8 @@ static void test_half_sent(void **state)
     connect_link(w);
     const struct wire_request r = expect(w, OP_CELL_STATUS);
     const struct wire_text zero = {.data = "0000000000000000", .size = 16};
-    const struct wire_status status = {.serving = true, .cell_id = zero, .digest = zero};
+    const struct wire_status status = {
+        .serving = true, .epoch = 65537, .cell_id = zero, .digest = zero};
     struct wire_buffer b = {.data = NULL};
     wire_print_reply(&b,
                      &(struct wire_reply){.id = r.id, .method = r.method, .status = &status});

@@ -83,6 +83,30 @@ static void a_cursor_from_another_history_starts_with_a_gap(void **state)
     watching_free(w);
 }
 
+static void a_coalesced_event_has_the_cursor_of_its_newest_change(void **state)
+{
+    (void)state;
+    uint32_t m;
+    struct watching *w = start(&m);
+    open_session(w->cell, m, 1, 11);
+    open_session(w->cell, m, 2, 12);
+    w->base = revision_of(w, m);
+    resume(w, m, 3, (struct watch_cursor){0});
+    service_slow(w->cell->replica[m].s, 5, true);
+    acquire(w->cell, m, 4, 11, W("a"));
+    acquire(w->cell, m, 5, 12, W("a"));
+    settle(w->cell);
+    release(w->cell, m, 6, 11, W("a"), reply_to(w->cell, 4)->token);
+    settle(w->cell);
+    service_slow(w->cell->replica[m].s, 5, false);
+    put(w, m, 7, W("b"), "");
+    expect(w, "1+1 created a, 1+1 granted a, 1+3 released a x2 from +2, 1+3 granted a, "
+              "1+4 created b");
+    resume(w, m, 8, cursor_of(&w->received[2]));
+    expect(w, "1+3 granted a, 1+4 created b");
+    watching_free(w);
+}
+
 static void progress_advances_the_cursor_and_other_watches_get_none(void **state)
 {
     (void)state;
@@ -113,6 +137,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_new_master_resumes_within_a_revision),
         cmocka_unit_test(a_cursor_from_another_history_starts_with_a_gap),
+        cmocka_unit_test(a_coalesced_event_has_the_cursor_of_its_newest_change),
         cmocka_unit_test(progress_advances_the_cursor_and_other_watches_get_none),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

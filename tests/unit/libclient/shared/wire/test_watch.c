@@ -38,6 +38,14 @@ static const struct {
     {ONE(",\"if_instance\":0"), "\"if_instance\""},
     {ONE(",\"if_instance\":4,\"scope\":\"subtree\""), "requires the scope \"node\""},
     {ONE(",\"content\":1"), "\"content\" must be true or false"},
+#define CURSOR(cell, revision, index)                                                          \
+    {ONE(",\"cursor\":\"000000000000000" cell revision index "\""), "a cursor that a watch has"}
+    CURSOR("1", "0000000000000001", "000000000000001"),
+    CURSOR("0", "0000000000000001", "0000000000000001"),
+    CURSOR("1", "0020000000000000", "0000000000000001"),
+    CURSOR("1", "0000000000000001", "0000000100000000"),
+    CURSOR("1", "0000000000000000", "0000000000000001"),
+    CURSOR("1", "000000000000000x", "0000000000000001"),
     {ONE(",\"old_content\":null"), "\"old_content\" must be true or false"},
     {ONE(",\"kind\":[\"lock\"]"), "a watch has no member \"kind\""},
     {ADD("[{\"name\":\"n\"}]"), "a watch needs the member \"watch\""},
@@ -172,6 +180,9 @@ static void assert_event_equal(const struct wire_event *a, const struct wire_eve
     assert_int_equal(a->wants_old, b->wants_old);
     assert_int_equal(a->has_old, b->has_old);
     assert_true(same(a->old, b->old));
+    assert_int_equal(a->cursor.cell, b->cursor.cell);
+    assert_int_equal(a->cursor.revision, b->cursor.revision);
+    assert_int_equal(a->cursor.index, b->cursor.index);
     assert_true(same(a->principal, b->principal));
 }
 
