@@ -39,7 +39,7 @@ type WriteOption func(*opParams)
 // IfGeneration makes the call fail with ErrConflict unless the file has this generation. With 0,
 // a Put fails with ErrExists unless the file is missing.
 func IfGeneration(generation uint64) WriteOption {
-	return func(p *opParams) { p.IfGeneration = &generation }
+	return func(p *opParams) { p.IfGeneration = signed(generation) }
 }
 
 // IfHeld makes the call fail with ErrNotHeld unless the lock with this sequencer is still held when

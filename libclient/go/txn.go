@@ -19,7 +19,7 @@ func Exists(name string, exists bool) Condition { return condition(name, "exists
 
 // HasGeneration holds if the file has this generation, or with 0 if it is missing.
 func HasGeneration(name string, generation uint64) Condition {
-	return condition(name, "generation", generation)
+	return condition(name, "generation", signed(generation))
 }
 
 // HasContent holds if the file has exactly this content.

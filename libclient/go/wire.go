@@ -33,7 +33,7 @@ type opParams struct {
 	Name         string  `json:"name"`
 	Parents      bool    `json:"parents,omitempty"`
 	Content      *[]byte `json:"content_base64,omitempty"`
-	IfGeneration *uint64 `json:"if_generation,omitempty"`
+	IfGeneration *int64  `json:"if_generation,omitempty"`
 	IfHeld       *string `json:"if_held,omitempty"`
 	TTLMS        int64   `json:"ttl_ms,omitempty"`
 }
@@ -131,6 +131,13 @@ type notice struct {
 func encode(params any) []byte {
 	text, _ := json.Marshal(params)
 	return text
+}
+
+// signed makes a number from 2^63 on negative, which the cell refuses. The number itself would make
+// the request unreadable, and so break the connection at each attempt.
+func signed(number uint64) *int64 {
+	converted := int64(number)
+	return &converted
 }
 
 // checkText refuses text that JSON would alter, or that makes a request unreadable for the cell.

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package lockd_test
+
+import (
+	"context"
+	"errors"
+	"math"
+	"testing"
+
+	"lockd"
+	"lockd/lockdtest"
+)
+
+func TestHugeGenerationIsRefused(t *testing.T) {
+	ctx, client := context.Background(), lockdtest.Start(t).Connect(lockd.Config{})
+	_, err := client.Put(ctx, "a", nil, lockd.IfGeneration(math.MaxUint64))
+	if !errors.Is(err, lockd.ErrInvalid) {
+		t.Error(err)
+	}
+	_, err = client.Commit(ctx, lockd.Txn{
+		If:   []lockd.Condition{lockd.HasGeneration("a", 1<<63)},
+		Then: []lockd.Op{lockd.OpGet("a")}})
+	if !errors.Is(err, lockd.ErrInvalid) {
+		t.Error(err)
+	}
+}
