@@ -7,6 +7,7 @@ import (
 	"errors"
 	"math"
 	"testing"
+	"time"
 
 	"lockd"
 	"lockd/lockdtest"
@@ -23,5 +24,14 @@ func TestHugeGenerationIsRefused(t *testing.T) {
 		Then: []lockd.Op{lockd.OpGet("a")}})
 	if !errors.Is(err, lockd.ErrInvalid) {
 		t.Error(err)
+	}
+}
+
+func TestTinyTTLIsRefused(t *testing.T) {
+	ctx, client := context.Background(), lockdtest.Start(t).Connect(lockd.Config{})
+	for _, ttl := range []time.Duration{30, -30, time.Millisecond} {
+		if _, err := client.Put(ctx, "a", nil, lockd.TTL(ttl)); !errors.Is(err, lockd.ErrInvalid) {
+			t.Errorf("%v: %v", ttl, err)
+		}
 	}
 }

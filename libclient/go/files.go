@@ -46,8 +46,14 @@ func IfGeneration(generation uint64) WriteOption {
 // the cell executes the call.
 func IfHeld(sequencer string) WriteOption { return func(p *opParams) { p.IfHeld = &sequencer } }
 
-// TTL makes the cell delete the file when it hasn't been written for this long.
-func TTL(d time.Duration) WriteOption { return func(p *opParams) { p.TTLMS = d.Milliseconds() } }
+// TTL makes the cell delete the file when it hasn't been written for this long, which must be at
+// least a second. With 0, the file doesn't expire.
+func TTL(d time.Duration) WriteOption {
+	if d != 0 && d.Milliseconds() == 0 {
+		d = time.Millisecond // The cell refuses this, whereas 0 would make the file permanent.
+	}
+	return func(p *opParams) { p.TTLMS = d.Milliseconds() }
+}
 
 // Get returns a file, or ErrNoNode.
 func (c *Client) Get(ctx context.Context, name string) (File, error) {
