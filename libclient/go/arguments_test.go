@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,5 +34,18 @@ func TestTinyTTLIsRefused(t *testing.T) {
 		if _, err := client.Put(ctx, "a", nil, lockd.TTL(ttl)); !errors.Is(err, lockd.ErrInvalid) {
 			t.Errorf("%v: %v", ttl, err)
 		}
+	}
+}
+
+func TestExpiredWaitDoesNotBlameTheCell(t *testing.T) {
+	client := lockdtest.Start(t).Connect(lockd.Config{})
+	if _, err := client.Lock(context.Background(), "busy"); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Millisecond)
+	defer cancel()
+	_, err := client.Lock(ctx, "busy")
+	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "granted") {
+		t.Error(err)
 	}
 }

@@ -57,7 +57,7 @@ func (c *Client) Lock(ctx context.Context, name string, options ...LockOption) (
 			option(p)
 		}
 		k := c.newCall("lock.acquire", l.name, forLocks)
-		l.top, k.params = k.top, encode(p)
+		l.top, k.params, k.trouble = k.top, encode(p), "the lock wasn't granted"
 		if err := l.acquire(ctx, k); err != nil {
 			return nil, err
 		}
