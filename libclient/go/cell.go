@@ -103,7 +103,7 @@ func (c *cell) tryAll(r *round, addresses []string) {
 	if r.link == nil {
 		r.err = newError(like, "no master is reachable: %s", strings.Join(troubles, "; "))
 		if c.failedRounds++; c.failedRounds == 1 && client.life.Err() == nil {
-			client.config.Logf("lockd: %v", r.err)
+			go client.config.Logf("lockd: %v", r.err)
 		}
 	}
 	client.mu.Lock()

@@ -37,7 +37,8 @@ type Config struct {
 	Timeout time.Duration
 	// Label is shown beside the client's locks, by default PROGRAM@HOST:PID.
 	Label string
-	// Logf, such as log.Printf, receives messages about failed connections and lost locks.
+	// Logf, such as log.Printf, receives messages about failed connections and lost locks. Each
+	// call has its own goroutine, and may use the client.
 	Logf func(format string, arguments ...any)
 }
 
