@@ -111,7 +111,7 @@ func (k *call) attempt(ctx context.Context) (*result, *Error) {
 		return nil, err
 	}
 	if k.purpose == forReads {
-		return await(ctx, l.send(k.method, k.read(l)))
+		return k.sendRead(ctx, l)
 	}
 	if k.session == nil {
 		if k.session, err = k.cell.open(ctx, l, k.purpose); err != nil {
@@ -135,6 +135,16 @@ func (k *call) connect(ctx context.Context) (*link, *Error) {
 		k.moveTo(k.client.bypass(k.cell))
 	}
 	return nil, retryable(err.Error())
+}
+
+func (k *call) sendRead(ctx context.Context, l *link) (*result, *Error) {
+	select {
+	case k.cell.reading <- struct{}{}:
+		defer func() { <-k.cell.reading }()
+		return await(ctx, l.send(k.method, k.read(l)))
+	case <-ctx.Done():
+		return nil, interrupted(ctx, k.trouble)
+	}
 }
 
 func (k *call) sendCommand(ctx context.Context, l *link) (*result, *Error) {

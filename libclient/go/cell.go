@@ -31,6 +31,7 @@ type cell struct {
 
 	sessions [purposes]*session
 	opening  [purposes]chan struct{} // Full while a goroutine opens the session.
+	reading  chan struct{}           // Limits the reads whose replies can delay a KeepAlive's.
 }
 
 // A round tries each address once. If each has refused the settings, its error is ErrDenied.

@@ -190,7 +190,7 @@ func (c *Client) endSession(s *session, reason string) {
 }
 
 func (c *Client) addCell(endpoints []string, id string) *cell {
-	added := &cell{client: c, given: endpoints, id: id}
+	added := &cell{client: c, given: endpoints, id: id, reading: make(chan struct{}, window)}
 	for i := range added.opening {
 		added.opening[i] = make(chan struct{}, 1)
 	}
