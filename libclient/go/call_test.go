@@ -12,14 +12,10 @@ func TestReadsInFlightAreLimited(t *testing.T) {
 	}
 	var read received
 	for i := 0; i < window; i++ {
-		read = <-fake.requests
+		read = fake.expect(t, "node.get")
 	}
 	go client.Delete(background, "a")
-	if next := <-fake.requests; next.Method != "node.delete" {
-		t.Fatalf("%s beyond the window", next.Method)
-	}
+	fake.expect(t, "node.delete")
 	read.answer(object{})
-	if next := <-fake.requests; next.Method != "node.get" {
-		t.Fatalf("%s instead of the next read", next.Method)
-	}
+	fake.expect(t, "node.get")
 }

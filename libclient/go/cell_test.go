@@ -20,7 +20,7 @@ func TestLogfMayCallTheClient(t *testing.T) {
 	close(ready)
 	go client.Get(background, "a")
 	fake.listener.Close()
-	(<-fake.requests).conn.Close()
+	fake.expect(t, "node.get").conn.Close()
 	if err := <-rounds; !errors.Is(err, ErrUnavailable) {
 		t.Errorf("the search for the master has waited for Logf: %v", err)
 	}

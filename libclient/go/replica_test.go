@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"net"
 	"testing"
+	"time"
 )
 
 var background = context.Background()
@@ -21,12 +22,29 @@ type replica struct {
 type received struct {
 	ID     uint64
 	Method string
-	Params object
 	conn   net.Conn
 }
 
 func (r received) answer(result object) {
 	_ = json.NewEncoder(r.conn).Encode(object{"id": r.ID, "result": result})
+}
+
+func (r received) refuse(code string) {
+	data := object{"code": code, "retry": "no", "final": true}
+	_ = json.NewEncoder(r.conn).Encode(object{"id": r.ID, "error": object{"data": data}})
+}
+
+// expect returns the next request, which must have this method.
+func (f *replica) expect(t *testing.T, method string) (r received) {
+	t.Helper()
+	select {
+	case r = <-f.requests:
+	case <-time.After(30 * time.Second):
+	}
+	if r.Method != method {
+		t.Fatalf("received %q instead of %s", r.Method, method)
+	}
+	return r
 }
 
 func connectToFake(t *testing.T, config Config) (*Client, *replica) {

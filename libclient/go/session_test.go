@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"math/rand"
 	"testing"
+	"time"
 )
 
 func TestAcknowledgementsCoverExactlyTheFinishedNumbers(t *testing.T) {
@@ -41,6 +42,17 @@ func TestAcknowledgementsCoverExactlyTheFinishedNumbers(t *testing.T) {
 			if acknowledged[number] == contains(open, number) {
 				t.Fatalf("round %d: wrong about %d, with %v open", round, number, open)
 			}
+		}
+	}
+}
+
+func TestLocksEndBeforeTheLease(t *testing.T) {
+	for leaseMS, safeMS := range map[int64]int64{1000: 740, 12000: 8880, 60000: 56400} {
+		var s session
+		s.renew(time.Hour, leaseMS)
+		s.renew(0, leaseMS) // The late reply to an earlier KeepAlive.
+		if safe := s.safeUntil - time.Hour; safe.Milliseconds() != safeMS {
+			t.Errorf("a lease of %d ms is safe for %v", leaseMS, safe)
 		}
 	}
 }
