@@ -12,6 +12,7 @@ import com.google.gson.JsonParser;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.BitSet;
+import java.util.Collections;
 import java.util.List;
 import java.util.Random;
 import lockd.testing.TemporaryCell;
@@ -88,6 +89,28 @@ public class ClientTest {
       lock.close();
       assertTrue(Thread.interrupted());
       assertFalse(client.isHeld(lock.sequencer()));
+    }
+  }
+
+  @Test
+  public void backlogOfWritesIsNotMerged() throws Exception {
+    try (TemporaryCell cell = new TemporaryCell()) {
+      LockdClient client = cell.connect(new Settings());
+      Watch first = client.watch("a").start();
+      client.put("a", "");
+      final String cursor = first.take().cursor();
+      first.close();
+      Op[] writes = Collections.nCopies(50, Op.put("a", new byte[4000])).toArray(Op[]::new);
+      for (int i = 0; i < 60; i++) {
+        client.transaction().then(writes).commit();
+      }
+      client.delete("a");
+      Watch resumed = client.watch("a").content().after(cursor).start();
+      int count = 0;
+      while (resumed.take().kind() == Watch.Kind.WRITTEN) {
+        count++;
+      }
+      assertEquals(60 * writes.length, count);
     }
   }
 }
