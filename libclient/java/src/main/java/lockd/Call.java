@@ -23,7 +23,7 @@ final class Call {
   BooleanSupplier isNeedless = () -> false;
   Session session;
   long number;
-  /** An attempt went unanswered, and may take effect. */
+  /** An attempt has ended without an outcome, and may take effect. */
   boolean hasLostAttempt;
 
   private final Engine engine;
@@ -32,6 +32,7 @@ final class Call {
   private final Session.Purpose purpose; // Is null unless the request is a command.
   private boolean pinned;
   private Cell cell;
+  private CompletableFuture<JsonObject> awaited; // The reply to a command's current attempt.
   private String trouble = "no answer";
 
   Call(Engine engine, String method, String name, Session.Purpose purpose, JsonObject params) {
@@ -109,8 +110,13 @@ final class Call {
     }
   }
 
+  /** Whether a command that run() hasn't finished may still be executed. */
+  boolean mayTakeEffect() {
+    return hasLostAttempt || awaited != null;
+  }
+
   private LockdException explain(LockdException error) {
-    return !hasLostAttempt ? error : new LockdException(LockdException.UNKNOWN_OUTCOME,
+    return !mayTakeEffect() ? error : new LockdException(LockdException.UNKNOWN_OUTCOME,
         method + " may or may not take effect: " + error.getMessage());
   }
 
@@ -130,6 +136,9 @@ final class Call {
     if (Thread.interrupted()) {
       throw new InterruptedException();
     }
+    if (awaited != null) { // Resending would lose this attempt's outcome.
+      return outcome(deadline);
+    }
     Link link = connect(deadline);
     if (purpose == null) {
       return Link.await(send(link), deadline);
@@ -147,26 +156,30 @@ final class Call {
     }
     boolean inWindow = true;
     try {
-      CompletableFuture<JsonObject> reply = send(link);
+      awaited = send(link);
       if (method.equals("lock.acquire")) {
         try {
-          return Link.await(reply, Math.min(Clock.now() + WAITING_MS, deadline));
+          return outcome(Math.min(Clock.now() + WAITING_MS, deadline));
         } catch (TimeoutException e) {
           inWindow = false;
           session.window.release();
         }
       }
-      return Link.await(reply, deadline);
-    } catch (InterruptedException | TimeoutException e) {
-      hasLostAttempt = true;
-      throw e;
-    } catch (LockdException e) {
-      noteRefusal(e);
-      throw e;
+      return outcome(deadline);
     } finally {
       if (inWindow) {
         session.window.release();
       }
+    }
+  }
+
+  private JsonObject outcome(long deadline) throws InterruptedException, TimeoutException {
+    try {
+      return Link.await(awaited, deadline);
+    } catch (LockdException e) {
+      awaited = null;
+      noteRefusal(e);
+      throw e;
     }
   }
 

@@ -161,7 +161,7 @@ public final class HeldLock implements AutoCloseable {
 
   /** Follows an acquire that may be granted to its end. */
   private void abandon(Call call) throws InterruptedException, TimeoutException {
-    if (call.hasLostAttempt) {
+    if (call.mayTakeEffect()) {
       Call cancel = new Call(call.session, "lock.cancel", Json.of("cancel", call.number));
       engine.background(() -> cancel.run(Clock.NEVER));
     }

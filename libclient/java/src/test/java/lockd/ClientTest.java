@@ -16,10 +16,13 @@ import java.util.Collections;
 import java.util.List;
 import java.util.Random;
 import lockd.testing.TemporaryCell;
+import org.junit.Rule;
 import org.junit.Test;
+import org.junit.rules.Timeout;
 
 /** What the tests with real cells, in tests/process/clients, can't reach. */
 public class ClientTest {
+  @Rule public final Timeout limit = Timeout.seconds(60);
   private long monotonic = -5;
   private long wall = 1_000_000_000_000L;
   private long sinceBoot = 700;
@@ -111,6 +114,31 @@ public class ClientTest {
         count++;
       }
       assertEquals(60 * writes.length, count);
+    }
+  }
+
+  @Test
+  public void anInterruptedAcquireThatIsRefusedCostsNoOtherLock() throws Exception {
+    try (TemporaryCell cell = new TemporaryCell()) {
+      LockdClient client = cell.connect(new Settings());
+      final HeldLock other = client.lock("a").acquire();
+      Call call = new Call(client.engine, "lock.acquire", "", Session.Purpose.LOCKS,
+          Json.of("name", "/ls/local/../b"));
+      Thread caller = Thread.currentThread();
+      call.before = link -> caller.interrupt();
+      HeldLock lock = new HeldLock(client.engine, "");
+      synchronized (client.engine) { // Keeps the background from using the call.
+        synchronized (client.engine.route("").link) { // Holds back the request.
+          assertThrows(InterruptedException.class, () -> lock.acquire(call, Clock.NEVER));
+        }
+        call.before = link -> { };
+      }
+      for (boolean isOver = false; !isOver; Thread.yield()) {
+        synchronized (client.engine) {
+          isOver = !client.engine.locks.contains(lock);
+        }
+      }
+      assertTrue(other.isValid());
     }
   }
 }
