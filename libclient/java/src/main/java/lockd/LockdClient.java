@@ -9,6 +9,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeoutException;
+import java.util.function.BooleanSupplier;
 
 /**
  * A client of lockd, a service for distributed locks, elections and small files.
@@ -84,11 +85,14 @@ public final class LockdClient implements AutoCloseable {
   }
 
   public Optional<Observer.Leader> leader(String name) throws InterruptedException {
-    return leader(name, deadline());
+    return leader(name, deadline(), () -> false);
   }
 
-  Optional<Observer.Leader> leader(String name, long deadline) throws InterruptedException {
-    return find("node.get", name, Json.of("leader", true), deadline)
+  Optional<Observer.Leader> leader(String name, long deadline, BooleanSupplier isNeedless)
+      throws InterruptedException {
+    Call call = read("node.get", name, Json.of("leader", true));
+    call.isNeedless = isNeedless;
+    return find(call, deadline)
         .filter(result -> result.has("leader"))
         .map(result -> new Observer.Leader(Json.number(result, "leader"), Node.of(result)));
   }
@@ -103,19 +107,19 @@ public final class LockdClient implements AutoCloseable {
 
   /** Reads a file, unless it is missing. */
   public Optional<Node> get(String name) throws InterruptedException {
-    return find("node.get", name, new JsonObject(), deadline()).map(Node::of);
+    return find(read("node.get", name, Json.of()), deadline()).map(Node::of);
   }
 
   /** Like get(), but without the content, and also for a directory. */
   public Optional<Node> stat(String name) throws InterruptedException {
-    return find("node.stat", name, new JsonObject(), deadline()).map(Node::of);
+    return find(read("node.stat", name, Json.of()), deadline()).map(Node::of);
   }
 
   /** The names of a directory's children, in byte order. */
   public List<String> list(String name) throws InterruptedException {
     List<String> names = new ArrayList<>();
     for (JsonObject params = Json.of(); ; params = Json.of("after", names.get(names.size() - 1))) {
-      JsonObject page = read("node.list", name, params, deadline());
+      JsonObject page = read("node.list", name, params).complete(deadline());
       if (page.has("group_epoch") && Names.top(Names.full(name)).isEmpty()) {
         throw new LockdException(
             "not_possible", "a group's root spans its cells; use `lockctl ls`");
@@ -164,16 +168,14 @@ public final class LockdClient implements AutoCloseable {
     return Optional.of(Node.of(write("node." + params.remove("op").getAsString(), name, params)));
   }
 
-  private JsonObject read(String method, String name, JsonObject params, long deadline)
-      throws InterruptedException {
+  private Call read(String method, String name, JsonObject params) {
     Json.set(params, "name", Names.full(name));
-    return new Call(engine, method, Names.full(name), null, params).complete(deadline);
+    return new Call(engine, method, Names.full(name), null, params);
   }
 
-  private Optional<JsonObject> find(String method, String name, JsonObject params, long deadline)
-      throws InterruptedException {
+  private Optional<JsonObject> find(Call call, long deadline) throws InterruptedException {
     try {
-      return Optional.of(read(method, name, params, deadline));
+      return Optional.of(call.complete(deadline));
     } catch (LockdException e) {
       if (e.is("no_node")) {
         return Optional.empty();

@@ -27,7 +27,10 @@ public final class Observer implements AutoCloseable {
     watch = client.watch(name).kinds("content", "lock", "delete").start();
   }
 
-  /** Returns the current leader at the first call, and later waits for a change. */
+  /**
+   * Returns the current leader at the first call, and later waits for a change. Throws "closed" if
+   * the observer or the client is closed.
+   */
   public Optional<Leader> take() throws InterruptedException {
     while (true) {
       if (!mustRead) {
@@ -35,7 +38,7 @@ public final class Observer implements AutoCloseable {
         mustRead = true;
       }
       watch.discardEvents(); // The read shows their effects.
-      Optional<Leader> leader = client.leader(name, Clock.NEVER);
+      Optional<Leader> leader = client.leader(name, Clock.NEVER, watch::isClosed);
       mustRead = false;
       List<Long> term =
           leader.map(found -> List.of(found.token(), found.file().generation())).orElse(List.of());

@@ -117,6 +117,10 @@ public final class Watch implements AutoCloseable {
     detach();
   }
 
+  boolean isClosed() {
+    return closed;
+  }
+
   synchronized void discardEvents() {
     queue.clear();
   }
@@ -161,7 +165,7 @@ public final class Watch implements AutoCloseable {
   private void add(long deadline) throws InterruptedException {
     Call call = new Call(engine, "watch.add", name, null, new JsonObject());
     call.before = to -> call.params.add("watches", Json.array(attach(to)));
-    call.isNeedless = () -> closed;
+    call.isNeedless = this::isClosed;
     JsonObject result = null;
     try {
       result = call.complete(deadline);

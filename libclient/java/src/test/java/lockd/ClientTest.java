@@ -15,6 +15,8 @@ import java.util.BitSet;
 import java.util.Collections;
 import java.util.List;
 import java.util.Random;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
 import lockd.testing.TemporaryCell;
 import org.junit.Rule;
 import org.junit.Test;
@@ -139,6 +141,18 @@ public class ClientTest {
         }
       }
       assertTrue(other.isValid());
+    }
+  }
+
+  @Test
+  public void closingAnObserverEndsItsReadWhileTheCellIsDown() throws Exception {
+    TemporaryCell cell = new TemporaryCell();
+    Settings settings = new Settings().endpoints(cell.endpoints()).ignoreEnvironment();
+    try (LockdClient client = LockdClient.connect(settings)) {
+      Observer observer = client.observe("a");
+      cell.close();
+      CompletableFuture.delayedExecutor(50, TimeUnit.MILLISECONDS).execute(observer::close);
+      assertEquals("closed", assertThrows(LockdException.class, observer::take).code());
     }
   }
 }
