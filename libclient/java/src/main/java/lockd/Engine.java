@@ -10,8 +10,11 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ExecutorService;
-import java.util.concurrent.Executors;
+import java.util.concurrent.Executor;
+import java.util.concurrent.SynchronousQueue;
+import java.util.concurrent.ThreadFactory;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
@@ -34,12 +37,9 @@ final class Engine {
 
   final Settings settings;
   final boolean onlyGiven;
-  /** Has only daemon threads, which end a minute after their last task. */
-  final ExecutorService threads = Executors.newCachedThreadPool(task -> {
-    Thread thread = new Thread(task, "lockd");
-    thread.setDaemon(true);
-    return thread;
-  });
+  final Executor threads = pool("lockd");
+  /** Runs the program's code, whose threads may be interrupted later by interruptOnLoss(). */
+  final Executor callbacks = pool("lockd-callback");
   final Set<Session> sessions = new HashSet<>();
   /** The locks that the client holds or awaits. */
   final Set<HeldLock> locks = new HashSet<>();
@@ -158,6 +158,17 @@ final class Engine {
       stopped = true;
       cells.stream().filter(Cell::isConnected).forEach(cell -> cell.link.drop("closed"));
     }
+  }
+
+  /** Has only daemon threads, which end a second after their last task. */
+  private static Executor pool(String name) {
+    ThreadFactory daemons = task -> {
+      Thread thread = new Thread(task, name);
+      thread.setDaemon(true);
+      return thread;
+    };
+    return new ThreadPoolExecutor(
+        0, Integer.MAX_VALUE, 1, TimeUnit.SECONDS, new SynchronousQueue<>(), daemons);
   }
 
   private List<HeldLock> heldIn(Session session) {

@@ -74,7 +74,10 @@ public final class HeldLock implements AutoCloseable {
     }
   }
 
-  /** Completes with the reason if the lock is lost. Its isDone() also reads the clock. */
+  /**
+   * Completes with the reason if the lock is lost, and never after a release. Its isDone() also
+   * reads the clock. All callers share this future, so use cancel() or orTimeout() only on a copy.
+   */
   public CompletableFuture<String> lost() {
     return lost;
   }
@@ -226,7 +229,7 @@ public final class HeldLock implements AutoCloseable {
       if (holder != null) {
         holder.interrupt();
       }
-      engine.background(() -> lost.complete(lossMessage));
+      engine.callbacks.execute(() -> lost.complete(lossMessage));
     }
   }
 

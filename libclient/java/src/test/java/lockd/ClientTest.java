@@ -15,7 +15,10 @@ import java.util.BitSet;
 import java.util.Collections;
 import java.util.List;
 import java.util.Random;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Phaser;
 import java.util.concurrent.TimeUnit;
 import lockd.testing.TemporaryCell;
 import org.junit.Rule;
@@ -153,6 +156,33 @@ public class ClientTest {
       cell.close();
       CompletableFuture.delayedExecutor(50, TimeUnit.MILLISECONDS).execute(observer::close);
       assertEquals("closed", assertThrows(LockdException.class, observer::take).code());
+    }
+  }
+
+  @Test
+  public void threadsEndSoonAndAreNotSharedWithCallbacks() throws Exception {
+    try (TemporaryCell cell = new TemporaryCell()) {
+      LockdClient client = cell.connect(new Settings());
+      var ran = client.lock("a").acquire().lost().thenApply(reason -> Thread.currentThread());
+      client.close();
+      Thread callback = ran.get();
+      while (callback.getState() == Thread.State.RUNNABLE) {
+        Thread.yield();
+      }
+      Set<Thread> own = ConcurrentHashMap.newKeySet();
+      Phaser all = new Phaser(17); // More tasks at once than there are idle threads.
+      for (int i = 0; i < 16; i++) {
+        client.engine.background(() -> {
+          own.add(Thread.currentThread());
+          all.arriveAndAwaitAdvance();
+        });
+      }
+      all.arriveAndAwaitAdvance();
+      assertFalse(own.contains(callback));
+      for (Thread thread : own) {
+        thread.join(30_000);
+        assertFalse(thread.isAlive());
+      }
     }
   }
 }
