@@ -30,7 +30,7 @@ final class Session {
   long leaseMs;
   /** Until when the program may rely on the session's locks. */
   long safeUntil;
-  long keepAliveAt;
+  long keepAliveAt = Clock.NEVER;
   /** Why the client no longer renews the session. */
   String endReason;
 
@@ -50,7 +50,6 @@ final class Session {
     key = Json.text(opened, "session");
     id = Json.text(opened, "session_id");
     renew(sentAt, opened);
-    keepAliveAt = sentAt + leaseMs / 3;
   }
 
   void renew(long sentAt, JsonObject result) {
@@ -58,6 +57,7 @@ final class Session {
     long driftMs = leaseMs / 100;
     long safeMs = leaseMs - driftMs - Math.min(leaseMs / 4, MARGIN_MS_MAX);
     safeUntil = Math.max(safeUntil, sentAt + safeMs);
+    keepAliveAt = Math.min(keepAliveAt, sentAt + leaseMs / 3); // The lease may have shrunk.
   }
 
   boolean isSafe(long at) {

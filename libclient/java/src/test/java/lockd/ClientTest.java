@@ -185,4 +185,12 @@ public class ClientTest {
       }
     }
   }
+
+  @Test
+  public void shorterLeaseBringsTheNextKeepAliveForward() {
+    Session session = new Session(null, Json.of("lease_ms", 60_000), 0);
+    session.keepAliveAt = 45_000 + 20_000;
+    session.renew(45_000, Json.of("lease_ms", 12_000));
+    assertEquals(45_000 + 4000, session.keepAliveAt);
+  }
 }
