@@ -55,7 +55,8 @@ final class Clock {
 
   /** The deadline for a timeout. */
   static long after(Duration timeout) {
-    return timeout.toDays() > 365_000 ? NEVER : now() + timeout.toMillis();
+    return timeout.toDays() > 365_000 ? NEVER
+        : now() + (timeout.isNegative() ? 0 : timeout.toMillis());
   }
 
   /** Sleeps for between a half and one and a half times this long, but not beyond the deadline. */

@@ -148,8 +148,8 @@ final class Engine {
       List.copyOf(locks).forEach(lock -> lock.stop("the client was closed"));
       for (Session session : sessions) {
         boolean isUsed = locks.stream().anyMatch(lock -> lock.sessions.contains(session));
-        long deadline = Clock.now()
-            + (isUsed ? Math.min(settings.timeout.toMillis(), session.leaseMs) : IDLE_CLOSE_MS);
+        long deadline = !isUsed ? Clock.now() + IDLE_CLOSE_MS
+            : Math.min(Clock.after(settings.timeout), Clock.now() + session.leaseMs);
         closing.add(background(() -> new Call(session, "session.close", Json.of()).run(deadline)));
       }
     }

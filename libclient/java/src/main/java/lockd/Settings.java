@@ -2,6 +2,8 @@
 
 package lockd;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+
 import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
 import java.nio.CharBuffer;
@@ -112,7 +114,8 @@ public final class Settings {
     copy.variables.putAll(variables);
     copy.label = clip(label != null ? label : defaultLabel());
     copy.addresses().forEach(Settings::splitAddress);
-    if (lease.toSeconds() < 1 || lease.toMillis() > 60_000 || timeout.toMillis() <= 0) {
+    if (lease.toSeconds() < 1 || MILLISECONDS.convert(lease) > 60_000
+        || MILLISECONDS.convert(timeout) <= 0) {
       throw LockdException.invalid("the lease must be from 1 s to 60 s, and the timeout positive");
     }
     Identity.check(copy);

@@ -10,6 +10,7 @@ import static org.junit.Assert.assertTrue;
 import com.google.gson.JsonArray;
 import com.google.gson.JsonParser;
 import java.time.Duration;
+import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
 import java.util.BitSet;
 import java.util.Collections;
@@ -192,5 +193,16 @@ public class ClientTest {
     session.keepAliveAt = 45_000 + 20_000;
     session.renew(45_000, Json.of("lease_ms", 12_000));
     assertEquals(45_000 + 4000, session.keepAliveAt);
+  }
+
+  @Test
+  public void extremeDurationsDoNotOverflow() throws Exception {
+    Duration forever = ChronoUnit.FOREVER.getDuration();
+    try (TemporaryCell cell = new TemporaryCell()) {
+      LockdClient client = cell.connect(new Settings().timeout(forever));
+      assertTrue(client.lock("a").tryAcquire(forever).isPresent());
+      assertFalse(client.lock("a").tryAcquire(Duration.ofSeconds(Long.MIN_VALUE)).isPresent());
+      assertThrows(LockdException.class, () -> cell.connect(new Settings().lease(forever)));
+    }
   }
 }
