@@ -2,10 +2,8 @@
 
 package lockd;
 
-import java.io.FileInputStream;
 import java.io.IOException;
-import java.io.InputStream;
-import java.nio.charset.StandardCharsets;
+import java.io.RandomAccessFile;
 import java.time.Duration;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.LongSupplier;
@@ -19,6 +17,8 @@ import java.util.function.LongSupplier;
 final class Clock {
   static final long NEVER = Long.MAX_VALUE;
   private static final long JUMP_MS = 20;
+  // Stays open, because the process may have no free descriptor later.
+  private static final RandomAccessFile UPTIME = openUptime();
   private static final Clock SYSTEM =
       new Clock(() -> System.nanoTime() / 1_000_000, System::currentTimeMillis, Clock::uptime);
 
@@ -71,12 +71,23 @@ final class Clock {
   }
 
   /** Without Linux's uptime, setting the wall clock forward also shortens a lease. */
-  private static long uptime() {
-    try (InputStream file = new FileInputStream("/proc/uptime")) {
-      String seconds = new String(file.readAllBytes(), StandardCharsets.US_ASCII).split(" ")[0];
-      return (long) (Double.parseDouble(seconds) * 1000);
+  static synchronized long uptime() {
+    try {
+      if (UPTIME != null) {
+        UPTIME.seek(0);
+        return (long) (Double.parseDouble(UPTIME.readLine().split(" ")[0]) * 1000);
+      }
+    } catch (IOException expected) {
+      // The wall clock is far ahead of the uptime, so all leases end.
+    }
+    return System.currentTimeMillis();
+  }
+
+  private static RandomAccessFile openUptime() {
+    try {
+      return new RandomAccessFile("/proc/uptime", "r");
     } catch (IOException e) {
-      return System.currentTimeMillis();
+      return null;
     }
   }
 }

@@ -9,6 +9,8 @@ import static org.junit.Assert.assertTrue;
 
 import com.google.gson.JsonArray;
 import com.google.gson.JsonParser;
+import java.io.FileInputStream;
+import java.io.IOException;
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
@@ -203,6 +205,28 @@ public class ClientTest {
       assertTrue(client.lock("a").tryAcquire(forever).isPresent());
       assertFalse(client.lock("a").tryAcquire(Duration.ofSeconds(Long.MIN_VALUE)).isPresent());
       assertThrows(LockdException.class, () -> cell.connect(new Settings().lease(forever)));
+    }
+  }
+
+  @Test
+  public void theUptimeNeedsNoFreeDescriptor() throws Exception {
+    Process child = new ProcessBuilder("sh", "-c", "ulimit -n 64; exec \"$@\"", "sh",
+        System.getProperty("java.home") + "/bin/java", "-cp", System.getProperty("java.class.path"),
+        WithoutDescriptors.class.getName()).start();
+    assertEquals(0, child.waitFor());
+  }
+
+  static final class WithoutDescriptors {
+    public static void main(String[] arguments) {
+      long before = Clock.uptime();
+      List<FileInputStream> files = new ArrayList<>();
+      try {
+        while (true) {
+          files.add(new FileInputStream("/dev/null"));
+        }
+      } catch (IOException expected) {
+        System.exit(Clock.uptime() - before < 3_600_000 ? 0 : 1);
+      }
     }
   }
 }
