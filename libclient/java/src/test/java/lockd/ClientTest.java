@@ -229,4 +229,30 @@ public class ClientTest {
       }
     }
   }
+
+  @Test
+  public void leaseIsCountedWithDriftAndMargin() {
+    assertEquals(5 + 11_880 - 3000, new Session(null, Json.of("lease_ms", 12_000), 5).safeUntil);
+    assertEquals(5 + 1980 - 500, new Session(null, Json.of("lease_ms", 2000), 5).safeUntil);
+  }
+
+  @Test
+  public void checksAndGrantsReadTheClock() throws Exception {
+    try (TemporaryCell cell = new TemporaryCell()) {
+      LockdClient client = cell.connect(new Settings());
+      HeldLock lock = client.lock("a").acquire();
+      synchronized (client.engine) { // Keeps the timer out.
+        lock.sessions.get(0).safeUntil = Clock.now();
+        assertTrue(lock.lost().isDone());
+        assertFalse(lock.isValid());
+      }
+      Call call = new Call(client.engine, "lock.acquire", "", Session.Purpose.LOCKS,
+          Json.of("name", "/ls/local/b", "create", true));
+      call.before = link -> {
+        call.session.safeUntil = Clock.now();
+        call.session.keepAliveAt = Clock.NEVER;
+      };
+      assertFalse(new HeldLock(client.engine, "/ls/local/b").acquire(call, Clock.NEVER));
+    }
+  }
 }
