@@ -24,7 +24,7 @@ public final class WriteOption {
     return new WriteOption("if_held", sequencer);
   }
 
-  /** Makes the cell delete the file when it hasn't been written for this long. */
+  /** The cell deletes the file when it hasn't been written for this long. Zero means never. */
   public static WriteOption ttl(Duration ttl) {
     return new WriteOption("ttl_ms", ttl.toMillis());
   }
