@@ -63,6 +63,10 @@ final class Call {
   }
 
   LockdException timeout() {
+    if (method.equals("lock.acquire") && hasLostAttempt && awaited != null) {
+      // A new master counts wait_ms again from the start, so its refusal would come too late.
+      return new LockdException("locked", "the lock wasn't granted in time");
+    }
     return new LockdException(LockdException.UNAVAILABLE, method + " has timed out: " + trouble);
   }
 

@@ -255,4 +255,18 @@ public class ClientTest {
       assertFalse(new HeldLock(client.engine, "/ls/local/b").acquire(call, Clock.NEVER));
     }
   }
+
+  @Test
+  public void waitThatNewMasterHasRestartedEndsAsLocked() throws Exception {
+    try (TemporaryCell cell = new TemporaryCell()) {
+      LockdClient client = cell.connect(new Settings());
+      client.lock("a").acquire();
+      Call call = new Call(client.engine, "lock.acquire", "", Session.Purpose.LOCKS,
+          Json.of("name", "/ls/local/a"));
+      call.hasLostAttempt = true;
+      HeldLock lock = new HeldLock(client.engine, "/ls/local/a");
+      assertEquals("locked",
+          assertThrows(LockdException.class, () -> lock.acquire(call, Clock.now())).code());
+    }
+  }
 }
