@@ -77,3 +77,21 @@ test("withLock() releases the lock and passes on the error of its work", async (
   await assert.rejects(cell.withLock("a", () => JSON.parse("")), SyntaxError);
   assert.ok(await cell.tryLock("a"));
 });
+
+test("a watch that is behind reports each write to a file", async (t) => {
+  const cell = await (await withCell(t)).connect();
+  const first = await cell.watch("a");
+  await cell.put("a", "");
+  const { cursor } = (await first[Symbol.asyncIterator]().next()).value;
+  first.close();
+  await Promise.all(Array.from({ length: 300 }, () => cell.put("a", "x".repeat(4000))));
+  await cell.delete("a");
+  let writes = 0;
+  for await (const { kind } of await cell.watch("a", { cursor, content: true })) {
+    if (kind !== "written") {
+      break;
+    }
+    writes++;
+  }
+  assert.equal(writes, 300);
+});
