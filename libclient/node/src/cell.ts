@@ -127,7 +127,6 @@ export class Cell {
       { kinds: ["content", "lock", "delete"], signal });
     try {
       await watch.add(Infinity);
-      const events = watch[Symbol.asyncIterator]();
       let reported: string | undefined;
       do {
         watch.queue.length = 0; // The read shows the effects of these events.
@@ -137,7 +136,7 @@ export class Cell {
           reported = term;
           yield leader;
         }
-      } while ((await events.next()).done !== true);
+      } while ((await watch.events.next()).done !== true);
     } finally {
       watch.close();
     }

@@ -53,6 +53,7 @@ function isKnown(kind: string): kind is WatchEvent["kind"] {
 /** @internal */
 export class Subscription implements Watch {
   readonly queue: WatchEvent[] = [];
+  readonly events = this.read(); // All loops share it, because `wake` serves only one.
   private readonly name: string;
   private cursor: string;
   private link: Link | undefined; // Where the watch is set or requested.
@@ -87,7 +88,11 @@ export class Subscription implements Watch {
     }
   }
 
-  async *[Symbol.asyncIterator](): AsyncGenerator<WatchEvent> {
+  [Symbol.asyncIterator](): AsyncGenerator<WatchEvent> {
+    return this.events;
+  }
+
+  private async *read(): AsyncGenerator<WatchEvent> {
     try {
       while (!this.closed) {
         const event = this.queue.shift();

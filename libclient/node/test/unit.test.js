@@ -95,3 +95,10 @@ test("a watch that is behind reports each write to a file", async (t) => {
   }
   assert.equal(writes, 300);
 });
+
+test("closing a watch ends all its loops", { timeout: 60_000 }, async (t) => {
+  const watch = await (await (await withCell(t)).connect()).watch("a");
+  const loops = [1, 2].map(() => watch[Symbol.asyncIterator]().next());
+  watch.close();
+  assert.ok((await Promise.all(loops)).every(({ done }) => done));
+});
