@@ -117,13 +117,14 @@ export function sequencerOf(guard: Guard): string {
 
 /** @internal */
 export function encodeCondition(condition: Condition): Params {
-  if ("held" in condition) {
-    return { held: sequencerOf(condition.held) };
-  }
-  const name = fullName(condition.name);
-  return "content" in condition
-    ? { name, content_base64: encodeContent(condition.content) }
-    : { ...condition, name };
+  // The cell refuses a condition with several tests, so pass on every member.
+  return {
+    ...condition,
+    ...("name" in condition && { name: fullName(condition.name) }),
+    ...("held" in condition && { held: sequencerOf(condition.held) }),
+    ...("content" in condition &&
+      { content: undefined, content_base64: encodeContent(condition.content) }),
+  };
 }
 
 /** @internal */

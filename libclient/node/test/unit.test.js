@@ -9,6 +9,8 @@ const { Numbers } = require("../dist/session");
 const { TemporaryCell } = require("../dist/testing");
 const { leaseClock } = require("../dist/time");
 
+const INVALID = { code: "invalid_params" };
+
 test("the clock counts a sleep, but no change of the wall clock", () => {
   let [monotonic, wall, sinceBoot] = [5, 1e12, 700];
   const now = leaseClock(() => monotonic, () => wall, () => sinceBoot);
@@ -101,4 +103,13 @@ test("closing a watch ends all its loops", { timeout: 60_000 }, async (t) => {
   const loops = [1, 2].map(() => watch[Symbol.asyncIterator]().next());
   watch.close();
   assert.ok((await Promise.all(loops)).every(({ done }) => done));
+});
+
+test("a condition with two tests is refused", async (t) => {
+  const cell = await (await withCell(t)).connect();
+  await cell.put("a", "1");
+  for (const other of [{ content: "1" }, { held: await cell.lock("b") }]) {
+    const transaction = { if: [{ name: "a", generation: 7, ...other }], then: [{ delete: "a" }] };
+    await assert.rejects(cell.transact(transaction), INVALID);
+  }
 });
