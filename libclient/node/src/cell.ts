@@ -11,7 +11,7 @@ import {
 import type { Params } from "./link";
 import { acquire, type Held, type LockOptions } from "./lock";
 import { fullName, lockOf, topOf } from "./names";
-import { type Options, Settings } from "./options";
+import { checkTimeout, type Options, Settings } from "./options";
 import { now, within } from "./time";
 import { Subscription, type Watch, type WatchOptions } from "./watch";
 
@@ -244,6 +244,6 @@ export class Cell {
   private call<T>(method: string, name: string, params: Params, options: CallOptions,
     session?: "writes"): Promise<T> {
     return new Call<T>(this.engine, { method, name, params: () => params, session })
-      .runWithin(options.timeoutMs ?? this.engine.settings.timeoutMs, options.signal);
+      .runWithin(checkTimeout(options.timeoutMs ?? this.engine.settings.timeoutMs), options.signal);
   }
 }

@@ -3,7 +3,7 @@
 import { invalid } from "./errors";
 import type { Params } from "./link";
 import type { Held } from "./lock";
-import { checkText, fullName } from "./names";
+import { checkNumber, checkText, fullName } from "./names";
 
 /** A string is stored as UTF-8. */
 export type Content = string | Uint8Array;
@@ -121,6 +121,8 @@ export function encodeCondition(condition: Condition): Params {
   return {
     ...condition,
     ...("name" in condition && { name: fullName(condition.name) }),
+    ...("generation" in condition &&
+      { generation: checkNumber("a generation", condition.generation) }),
     ...("held" in condition && { held: sequencerOf(condition.held) }),
     ...("content" in condition &&
       { content: undefined, content_base64: encodeContent(condition.content) }),
@@ -141,18 +143,19 @@ export function encodeOperation(operation: Operation): WireOperation {
   }
   const { guard, ifGeneration } = operation;
   const conditions = {
-    if_generation: ifGeneration,
+    if_generation: checkNumber("ifGeneration", ifGeneration),
     if_held: guard === undefined ? undefined : sequencerOf(guard),
   };
   if ("delete" in operation) {
     return { op: "delete", name: fullName(operation.delete), ...conditions };
   }
+  const ttlMs = checkNumber("ttlMs", operation.ttlMs);
   return {
     op: "put",
     name: fullName(operation.put),
     content_base64: encodeContent(operation.content),
     parents: true,
-    ttl_ms: operation.ttlMs === undefined ? undefined : Math.round(operation.ttlMs),
+    ttl_ms: ttlMs && Math.round(ttlMs),
     ...conditions,
   };
 }

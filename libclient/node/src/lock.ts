@@ -4,7 +4,7 @@ import { Call } from "./call";
 import type { Engine } from "./engine";
 import { hasCode, ignore, invalid, LockdError } from "./errors";
 import type { Params } from "./link";
-import { fullName, topOf } from "./names";
+import { checkNumber, fullName, topOf } from "./names";
 import type { Session } from "./session";
 import { now, pause, TIMED_OUT, within } from "./time";
 
@@ -204,10 +204,12 @@ export class Claim implements Held {
 }
 
 export async function acquire(engine: Engine, name: string, options: LockOptions): Promise<Held> {
-  const { timeoutMs = Infinity, signal, lockDelayMs } = options;
-  if (!(timeoutMs >= 0)) {
-    throw invalid("timeoutMs must be 0 or more");
+  const { timeoutMs = Infinity, signal } = options;
+  if (!(typeof timeoutMs === "number" && timeoutMs >= 0)) {
+    throw invalid("timeoutMs must be a number, 0 or more");
   }
+  const places = checkNumber("places", options.places);
+  const lockDelayMs = checkNumber("lockDelayMs", options.lockDelayMs);
   signal?.throwIfAborted();
   const full = fullName(name);
   const deadline = now() + timeoutMs;
@@ -215,8 +217,8 @@ export async function acquire(engine: Engine, name: string, options: LockOptions
     parents: true,
     ephemeral: options.ephemeral,
     mode: options.shared === true ? "shared" : undefined,
-    places: options.places,
-    lock_delay_ms: lockDelayMs === undefined ? undefined : Math.round(lockDelayMs),
+    places,
+    lock_delay_ms: lockDelayMs && Math.round(lockDelayMs),
     wait_ms: timeoutMs >= 2 ** 31 ? undefined : Math.max(0, Math.ceil(deadline - now())),
   });
   let wanted = true;

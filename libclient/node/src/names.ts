@@ -10,6 +10,14 @@ export function checkText(what: string, text: string): string {
   return text;
 }
 
+/** Refuses a number beyond 64 bits, which would also make the request unreadable. */
+export function checkNumber(what: string, value: number | undefined): number | undefined {
+  if (value !== undefined && !(typeof value === "number" && Math.abs(value) < 2 ** 53)) {
+    throw invalid(`${what} must be a number below 2^53`);
+  }
+  return value;
+}
+
 /** Expands a short name such as "conf/port" to "/ls/local/conf/port". */
 export function fullName(name: string): string {
   const path = checkText("a name", name).replace(/\/$/, "");

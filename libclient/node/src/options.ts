@@ -34,6 +34,13 @@ export interface Options {
   log?: (message: string) => void;
 }
 
+export function checkTimeout(timeoutMs: number): number {
+  if (!(typeof timeoutMs === "number" && timeoutMs > 0)) {
+    throw invalid("timeoutMs must be a number above 0");
+  }
+  return timeoutMs;
+}
+
 /** Splits HOST, HOST:PORT or [IPV6]:PORT. */
 export function splitAddress(address: string): { host: string; port: number } {
   const found = /^(?:\[([\w:.%]+)\]|([\w.-]+))(?::(\d{1,5}))?$/.exec(address);
@@ -72,6 +79,10 @@ export class Settings {
   private readonly files: Record<"ca" | "cert" | "key" | "credential", string>;
 
   constructor(options: Options) {
+    if (typeof options !== "object" || Array.isArray(options) ||
+        typeof (options.endpoints ?? "") !== "string") {
+      throw invalid('pass the addresses as { endpoints: "HOST:PORT,..." }');
+    }
     const read = (given: string | undefined, variable: string): string =>
       given ?? (options.environment === false ? "" : (process.env[variable] ?? ""));
     const endpoints = splitList(read(options.endpoints, "LOCKD_ENDPOINTS"));
@@ -87,7 +98,7 @@ export class Settings {
       credential: read(options.credentialFile, "LOCKD_CREDENTIAL_FILE"),
     };
     this.leaseMs = Math.round(options.leaseMs ?? 12_000);
-    this.timeoutMs = options.timeoutMs ?? 10_000;
+    this.timeoutMs = checkTimeout(options.timeoutMs ?? 10_000);
     const program = basename(process.argv[1] ?? "node");
     const label = options.label ?? `${program}@${hostname()}:${process.pid}`;
     const room = new Uint8Array(128);
@@ -99,8 +110,8 @@ export class Settings {
 
   private check(): void {
     const { ca, cert, key, credential } = this.files;
-    if (!(this.leaseMs >= 1000 && this.leaseMs <= 60_000) || !(this.timeoutMs > 0)) {
-      throw invalid("leaseMs must be from 1,000 to 60,000, and timeoutMs above 0");
+    if (!(this.leaseMs >= 1000 && this.leaseMs <= 60_000)) {
+      throw invalid("leaseMs must be from 1,000 to 60,000");
     }
     if ((cert === "") !== (key === "")) {
       throw invalid("set both LOCKD_CERT and LOCKD_KEY, or neither");

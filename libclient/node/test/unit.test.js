@@ -5,6 +5,7 @@
 const assert = require("node:assert/strict");
 const { test } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
+const { Settings } = require("../dist/options");
 const { Numbers } = require("../dist/session");
 const { TemporaryCell } = require("../dist/testing");
 const { leaseClock } = require("../dist/time");
@@ -111,5 +112,26 @@ test("a condition with two tests is refused", async (t) => {
   for (const other of [{ content: "1" }, { held: await cell.lock("b") }]) {
     const transaction = { if: [{ name: "a", generation: 7, ...other }], then: [{ delete: "a" }] };
     await assert.rejects(cell.transact(transaction), INVALID);
+  }
+});
+
+test("bad numbers and options are refused, and have no effect", async (t) => {
+  const server = await withCell(t);
+  const cell = await server.connect();
+  for (const timeoutMs of [0, -1, NaN, "5000"]) {
+    await assert.rejects(cell.put("a", "", { timeoutMs }), INVALID);
+    await assert.rejects(server.connect({ timeoutMs }), INVALID);
+  }
+  for (const options of [{ timeoutMs: "5000" }, { places: 1e19 }, { lockDelayMs: 1e19 }]) {
+    await assert.rejects(cell.tryLock("a", options), INVALID);
+  }
+  for (const options of [{ ifGeneration: 1e19 }, { ttlMs: 1e19 }]) {
+    await assert.rejects(cell.put("a", "", options), INVALID);
+  }
+  await assert.rejects(
+    cell.transact({ if: [{ name: "a", generation: 1e19 }], then: [{ get: "a" }] }), INVALID);
+  assert.equal(await cell.stat("a"), undefined);
+  for (const options of [server.endpoints, [server.endpoints], { endpoints: [server.endpoints] }]) {
+    assert.throws(() => new Settings(options), INVALID);
   }
 });
