@@ -30,7 +30,7 @@ export interface Options {
   timeoutMs?: number;
   /** Shown beside the client's locks; by default PROGRAM@HOST:PID. */
   label?: string;
-  /** Receives messages about failed connections and lost locks. */
+  /** Receives messages about failed connections and lost locks.  Its errors are ignored. */
   log?: (message: string) => void;
 }
 
@@ -104,7 +104,13 @@ export class Settings {
     const room = new Uint8Array(128);
     const { written } = new TextEncoder().encodeInto(label.replace(/\p{Cc}/gu, " "), room);
     this.label = Buffer.from(room).toString("utf8", 0, written);
-    this.log = options.log ?? (() => undefined);
+    this.log = (message) => {
+      try {
+        options.log?.(message);
+      } catch {
+        // The client may have further lost locks to report.
+      }
+    };
     this.check();
   }
 

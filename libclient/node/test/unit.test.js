@@ -51,6 +51,10 @@ test("acknowledgements cover no open number, and in turns every finished one", (
   }
 });
 
+function block(ms) {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+}
+
 async function withCell(t) {
   const server = await TemporaryCell.start();
   t.after(() => server.stop());
@@ -60,7 +64,7 @@ async function withCell(t) {
 test("a blocked event loop doesn't hide a loss", async (t) => {
   const cell = await (await withCell(t)).connect({ leaseMs: 2000 });
   const work = ({ signal }) => {
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1500);
+    block(1500);
     assert.ok(signal.aborted);
   };
   await assert.rejects(cell.withLock("a", work),
@@ -134,4 +138,14 @@ test("bad numbers and options are refused, and have no effect", async (t) => {
   for (const options of [server.endpoints, [server.endpoints], { endpoints: [server.endpoints] }]) {
     assert.throws(() => new Settings(options), INVALID);
   }
+});
+
+test("a log function that throws doesn't hide the loss of other locks", async (t) => {
+  const cell = await (await withCell(t)).connect({ leaseMs: 2000, log: () => JSON.parse("") });
+  const locks = await Promise.all(["a", "b", "c"].map((name) => cell.lock(name)));
+  let aborts = 0;
+  locks.forEach(({ signal }) => signal.addEventListener("abort", () => aborts++));
+  block(1500);
+  await assert.rejects(locks[0].release());
+  assert.equal(aborts, 3);
 });
