@@ -98,7 +98,8 @@ export class Cell {
       } catch (error) {
         const wasLost = !held.valid;
         held.release().catch(ignore);
-        if (options.timeoutMs !== undefined || options.signal?.aborted === true ||
+        options.signal?.throwIfAborted();
+        if (options.timeoutMs !== undefined ||
             !(wasLost || hasCode(error, "unavailable", "unknown_outcome"))) {
           throw error;
         }

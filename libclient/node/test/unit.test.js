@@ -149,3 +149,13 @@ test("a log function that throws doesn't hide the loss of other locks", async (t
   await assert.rejects(locks[0].release());
   assert.equal(aborts, 3);
 });
+
+test("a campaign that is aborted during its write throws the signal's reason", async (t) => {
+  const cell = await (await withCell(t)).connect();
+  await cell.put("a", ""); // Opens the session, so that the next write is sent at once.
+  const stop = new AbortController();
+  const put = cell.put.bind(cell);
+  cell.put = (...args) => [put(...args), stop.abort()][0];
+  await assert.rejects(cell.campaign("a", "", { signal: stop.signal }), { name: "AbortError" });
+  await cell.lock("a");
+});
