@@ -51,7 +51,7 @@ export interface Opened {
 /** A session in one cell. */
 export class Session {
   readonly numbers = new Numbers();
-  readonly key: string;
+  readonly #key: string; // A secret, which console.log() must not show.
   readonly id: string;
   leaseMs = 0;
   /** Until when the program may rely on the session's locks. */
@@ -71,10 +71,14 @@ export class Session {
   private readonly queue = new Set<() => void>();
 
   constructor(readonly master: Master, opened: Opened, sentAt: number) {
-    this.key = opened.session;
+    this.#key = opened.session;
     this.id = opened.session_id;
     this.renew(sentAt, opened.lease_ms);
     this.keepAliveAt = sentAt + this.leaseMs / 3;
+  }
+
+  get key(): string {
+    return this.#key;
   }
 
   renew(sentAt: number, leaseMs: number): void {

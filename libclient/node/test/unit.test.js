@@ -5,6 +5,7 @@
 const assert = require("node:assert/strict");
 const { test } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
+const { inspect } = require("node:util");
 const { Settings } = require("../dist/options");
 const { Numbers } = require("../dist/session");
 const { TemporaryCell } = require("../dist/testing");
@@ -158,4 +159,9 @@ test("a campaign that is aborted during its write throws the signal's reason", a
   cell.put = (...args) => [put(...args), stop.abort()][0];
   await assert.rejects(cell.campaign("a", "", { signal: stop.signal }), { name: "AbortError" });
   await cell.lock("a");
+});
+
+test("a printed lock doesn't show its session's key", async (t) => {
+  const held = await (await (await withCell(t)).connect()).lock("a");
+  assert.doesNotMatch(inspect(held, { depth: Infinity }), /[0-9a-f]{16}-[0-9a-f]{32}/);
 });
