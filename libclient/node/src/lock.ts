@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import { setMaxListeners } from "node:events";
 import { Call } from "./call";
 import type { Engine } from "./engine";
 import { hasCode, ignore, invalid, LockdError } from "./errors";
@@ -74,6 +75,7 @@ export class Claim implements Held {
   get signal(): AbortSignal {
     if (this.controller === undefined) {
       const { signal } = (this.controller = new AbortController());
+      setMaxListeners(Infinity, signal); // All work under the lock may listen.
       if (!this.isHeld) {
         this.controller.abort(this.error());
       }

@@ -165,3 +165,11 @@ test("a printed lock doesn't show its session's key", async (t) => {
   const held = await (await (await withCell(t)).connect()).lock("a");
   assert.doesNotMatch(inspect(held, { depth: Infinity }), /[0-9a-f]{16}-[0-9a-f]{32}/);
 });
+
+test("many calls can share a lock's signal without a warning", async (t) => {
+  const cell = await (await withCell(t)).connect();
+  const { signal } = await cell.lock("a");
+  const warn = t.mock.method(process, "emitWarning");
+  await Promise.all(Array.from({ length: 20 }, () => cell.stat("a", { signal })));
+  assert.equal(warn.mock.callCount(), 0);
+});
