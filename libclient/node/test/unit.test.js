@@ -7,7 +7,7 @@ const { test } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { inspect } = require("node:util");
 const { Settings } = require("../dist/options");
-const { Numbers } = require("../dist/session");
+const { Numbers, Session } = require("../dist/session");
 const { TemporaryCell } = require("../dist/testing");
 const { leaseClock } = require("../dist/time");
 
@@ -23,6 +23,12 @@ test("the clock counts a sleep, but no change of the wall clock", () => {
   assert.equal(now(), start + 60_000);
   [monotonic, wall, sinceBoot] = [monotonic + 7, wall - 1e9, sinceBoot + 7];
   assert.equal(now(), start + 60_007);
+});
+
+test("a lease counts from its request, less the drift and the time to stop", () => {
+  for (const [lease_ms, safeMs] of [[1000, 740], [12_000, 8880], [60_000, 56_400]]) {
+    assert.equal(new Session(undefined, { lease_ms }, 500).safeUntil, 500 + safeMs);
+  }
 });
 
 test("acknowledgements cover no open number, and in turns every finished one", () => {
