@@ -148,7 +148,8 @@ struct service_watch {
     bool content;         /* Include the new content in notifications. */
     bool old;             /* Include the old content in notifications. */
     bool each;            /* Never coalesce changes. */
-    /* Events carry cursors, and a name that this cell doesn't serve refuses the request. */
+    /* Events carry cursors and are never coalesced.  A name that this cell doesn't serve refuses
+     * the request. */
     bool has_cursor;
     struct watch_cursor cursor; /* Unless it is empty, it replaces `from`. */
 };

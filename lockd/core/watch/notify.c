@@ -263,7 +263,6 @@ static void notify_watch(struct service *s, struct watcher *c, struct watch *w,
     struct service_event *last = c->coalesces ? coalescible(s, w, &change->event) : NULL;
     if (last != NULL) {
         last->revision = revision;
-        last->cursor_index = change->after.position.index;
         last->count++;
         all->ranges[w->last].newest = sent;
         return;

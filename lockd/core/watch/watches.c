@@ -300,7 +300,7 @@ static uint64_t set_watch(struct service *s, const struct watch_page *page,
     w->watched = from->watched;
     w->content = from->content;
     w->old = from->old;
-    w->each = from->each;
+    w->each = from->each || from->has_cursor;
     w->has_cursor = from->has_cursor;
     c->has_cursors |= from->has_cursor;
     w->last = UINT32_MAX;

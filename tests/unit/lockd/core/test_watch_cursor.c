@@ -83,7 +83,7 @@ static void a_cursor_from_another_history_starts_with_a_gap(void **state)
     watching_free(w);
 }
 
-static void a_coalesced_event_has_the_cursor_of_its_newest_change(void **state)
+static void a_slow_client_receives_each_change(void **state)
 {
     (void)state;
     uint32_t m;
@@ -100,10 +100,8 @@ static void a_coalesced_event_has_the_cursor_of_its_newest_change(void **state)
     settle(w->cell);
     service_slow(w->cell->replica[m].s, 5, false);
     put(w, m, 7, W("b"), "");
-    expect(w, "1+1 created a, 1+1 granted a, 1+3 released a x2 from +2, 1+3 granted a, "
+    expect(w, "1+1 created a, 1+1 granted a, 1+2 contended a, 1+3 released a, 1+3 granted a, "
               "1+4 created b");
-    resume(w, m, 8, cursor_of(&w->received[2]));
-    expect(w, "1+3 granted a, 1+4 created b");
     watching_free(w);
 }
 
@@ -137,7 +135,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_new_master_resumes_within_a_revision),
         cmocka_unit_test(a_cursor_from_another_history_starts_with_a_gap),
-        cmocka_unit_test(a_coalesced_event_has_the_cursor_of_its_newest_change),
+        cmocka_unit_test(a_slow_client_receives_each_change),
         cmocka_unit_test(progress_advances_the_cursor_and_other_watches_get_none),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

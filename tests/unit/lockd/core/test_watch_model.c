@@ -7,7 +7,7 @@
 
 #include "paxos/base/rng.h"
 
-enum { CLIENTS = 4, WATCHES = 6, HAPPENED_MAX = 1 << 16, STEPS = 400, SEEDS = 24 };
+enum { CLIENTS = 4, WATCHES = 6, HAPPENED_MAX = 1 << 16, STEPS = 400, SEEDS = 42 };
 
 struct happened {
     uint64_t revision;
@@ -274,7 +274,7 @@ static void add_watch(struct model *model, uint32_t m)
         add->asked.from = rng_below(&model->rng, head + 2);
     }
     add->asked.old = rng_below(&model->rng, 2) == 0;
-    add->asked.has_cursor = rng_below(&model->rng, 4) != 0;
+    add->asked.has_cursor = rng_below(&model->rng, 2) == 0;
     submit_watches(model->w, m, add->client, add->tag, &add->asked, 1);
 }
 
