@@ -17,7 +17,7 @@ import threading
 import time
 from typing import Any
 
-from chaos.clients import Program, Seat
+from chaos.clients import Clients, Program, Seat
 from chaos.one_cell import OneCell
 from harness.drivers import Driver, Failed, Request
 from harness.programs import BUILD
@@ -51,8 +51,9 @@ class Contender(Program):
         self.random = random.Random(self.clients.seed * 1000 + number)
         with open(self.folder / f"{self.name}.log", "ab") as log:
             cell = self.seat.cell
+            identity = cell.identity(Clients.PRINCIPAL if number % 2 else None)
             self.driver = Driver(
-                self.name, {**cell.identity(), "LOCKD_ENDPOINTS": cell.endpoints},
+                self.name, {**identity, "LOCKD_ENDPOINTS": cell.endpoints},
                 under=[*self.enter, *unprivileged(BUILD)], stderr=log, cwd=self.folder)
         self.process = self.driver.process
         self.stopping, self.thread = threading.Event(), Threads()
