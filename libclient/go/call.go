@@ -175,7 +175,7 @@ func (k *call) sendCommand(ctx context.Context, l *link) (*result, *Error) {
 	data := &err.data
 	k.lostAttempt = !data.Final && data.Retry != "new" && (k.lostAttempt || data.MaybeExecuted)
 	if err.Code == codeExpired {
-		c.endSession(s, sessionOver)
+		c.expired(s, err)
 	} else if data.Bind != "" {
 		c.updateBinding(s, data.Bind, data.Endpoints)
 	}

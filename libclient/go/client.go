@@ -160,7 +160,7 @@ func (c *Client) keepAlive(s *session) {
 				c.updateBinding(s, r.Bind, r.Endpoints)
 			}
 		case err.Code == codeExpired:
-			c.endSession(s, sessionOver)
+			c.expired(s, err)
 		default:
 			s.keepAliveAt = least(s.keepAliveAt, now()+boundKeepAlive)
 		}
@@ -185,6 +185,16 @@ func (c *Client) endSession(s *session, reason string) {
 		delete(c.sessions, s)
 		for _, l := range c.heldIn(s) {
 			l.lose(reason)
+		}
+	}
+}
+
+// expired handles session_expired. An operator who ends a session means those in all cells.
+func (c *Client) expired(s *session, err *Error) {
+	all := err.data.Ending && s.endReason == ""
+	for each := range c.sessions {
+		if all || each == s {
+			c.endSession(each, sessionOver)
 		}
 	}
 }

@@ -74,9 +74,8 @@ func (c *cell) open(ctx context.Context, l *link, p purpose) (*session, *Error) 
 		return nil, err
 	}
 	s = &session{cell: c, key: opened.Session, id: opened.SessionID,
-		inFlight: make(chan struct{}, window)}
+		inFlight: make(chan struct{}, window), keepAliveAt: never}
 	s.renew(sentAt, opened.LeaseMS)
-	s.keepAliveAt = sentAt + s.lease/3
 	client.mu.Lock()
 	defer client.mu.Unlock()
 	c.sessions[p], client.sessions[s] = s, true
@@ -89,6 +88,7 @@ func (s *session) renew(sentAt time.Duration, leaseMS int64) {
 	if until := sentAt + s.lease - drift - least(s.lease/4, marginMax); until > s.safeUntil {
 		s.safeUntil = until
 	}
+	s.keepAliveAt = least(s.keepAliveAt, sentAt+s.lease/3) // The lease may have shrunk.
 }
 
 func (s *session) isSafe(at time.Duration) bool { return s.endReason == "" && at < s.safeUntil }

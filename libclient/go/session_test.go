@@ -56,3 +56,10 @@ func TestLocksEndBeforeTheLease(t *testing.T) {
 		}
 	}
 }
+
+func TestAShorterLeaseBringsTheNextKeepAliveForward(t *testing.T) {
+	s := session{keepAliveAt: 40 * time.Second}
+	if s.renew(20*time.Second, 12_000); s.keepAliveAt != 24*time.Second {
+		t.Fatal(s.keepAliveAt)
+	}
+}

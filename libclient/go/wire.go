@@ -112,7 +112,7 @@ type errorData struct {
 	Code, Retry                   string
 	RetryMS                       int64 `json:"retry_ms"`
 	MaybeExecuted                 bool  `json:"maybe_executed"`
-	Reconnect, Final              bool
+	Reconnect, Final, Ending      bool
 	Index                         []uint64
 	Cell, Bind, Endpoints, Ticket string
 }

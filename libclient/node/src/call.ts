@@ -67,6 +67,10 @@ export class Call<T> {
   }
 
   timeout(): LockdError {
+    if (this.request.method === "lock.acquire" && this.hasLostAttempt && this.inFlight) {
+      // A new master counts wait_ms again from the start, so its refusal would come too late.
+      return new LockdError("locked", "the lock wasn't granted in time");
+    }
     return new LockdError("unavailable", `${this.request.method} has timed out: ${this.trouble}`);
   }
 
@@ -102,8 +106,14 @@ export class Call<T> {
     this.checkWanted();
     const link = this.master.current() ?? (await this.connect());
     if (purpose === undefined) {
-      this.checkWanted();
-      return link.send(method, params(link, undefined));
+      const { reads } = this.master;
+      try {
+        await reads.enter();
+        this.checkWanted();
+        return await link.send<T>(method, params(link, undefined));
+      } finally {
+        reads.leave();
+      }
     }
     const session = this.session ??= typeof purpose === "object" ? purpose
       : this.engine.session(this.master, purpose) ?? (await this.engine.open(this.master, purpose));
@@ -111,10 +121,10 @@ export class Call<T> {
     const leave = (): void => {
       if (entered) {
         entered = false;
-        session.leave();
+        session.window.leave();
       }
     };
-    const turn = session.enter();
+    const turn = session.window.enter();
     let timer: NodeJS.Timeout | undefined;
     try {
       if (turn !== undefined) {
@@ -168,7 +178,7 @@ export class Call<T> {
     this.hasLostAttempt = data.final !== true && data.retry !== "new" &&
       (this.hasLostAttempt || data.maybe_executed === true);
     if (code === "session_expired" && this.session !== undefined) {
-      this.engine.end(this.session, "the cell has ended the session");
+      this.engine.expired(this.session, data);
     } else if (data.bind !== undefined && this.session !== undefined) {
       this.engine.bindings.update(this.session, data);
     }

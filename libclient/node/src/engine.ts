@@ -109,6 +109,12 @@ export class Engine {
     }
   }
 
+  /** An operator who ends a session means the client's sessions in all cells. */
+  expired(session: Session, { ending }: ErrorData): void {
+    const ended = ending === true && session.endReason === undefined ? this.sessions : [session];
+    [...ended].forEach((each) => this.end(each, "the cell has ended the session"));
+  }
+
   async close(): Promise<void> {
     this.closed = true;
     const error = new LockdError("lock_lost", "the client was closed");
@@ -159,7 +165,7 @@ export class Engine {
         }
       }, (error: unknown) => {
         if (hasCode(error, "session_expired")) {
-          this.end(session, "the cell has ended the session");
+          this.expired(session, error.data);
         }
         session.keepAliveAt = Math.min(session.keepAliveAt, now() + BOUND_KEEPALIVE_MS);
       });

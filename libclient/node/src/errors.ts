@@ -8,6 +8,7 @@ export interface ErrorData {
   readonly reconnect?: boolean;
   readonly maybe_executed?: boolean;
   readonly final?: boolean;
+  readonly ending?: boolean;
   readonly index?: readonly number[];
   readonly cell?: string;
   readonly bind?: string;

@@ -155,7 +155,7 @@ export function encodeOperation(operation: Operation): WireOperation {
     name: fullName(operation.put),
     content_base64: encodeContent(operation.content),
     parents: true,
-    ttl_ms: ttlMs && Math.round(ttlMs),
+    ttl_ms: ttlMs && Math.ceil(ttlMs),
     ...conditions,
   };
 }

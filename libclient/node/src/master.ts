@@ -4,6 +4,7 @@ import { closed, hasCode, ignore, LockdError, messageOf, unavailable } from "./e
 import { Link } from "./link";
 import type { Settings } from "./options";
 import { pause } from "./time";
+import { Window } from "./window";
 
 const DIRECT_MS = 300; // How long the master's own address may take, if forwarding already works.
 const ROUND_PAUSE_MS = 50;
@@ -23,6 +24,7 @@ interface Status {
 export class Master {
   /** Called for each new link, before any request uses it. */
   onLink: () => void = ignore;
+  readonly reads = new Window();
   private link: Link | undefined;
   private connecting: Promise<Link> | undefined;
   private readonly trying = new Set<Link>();

@@ -3,11 +3,11 @@
 import type { Params } from "./link";
 import type { Master } from "./master";
 import { now } from "./time";
+import { Window } from "./window";
 
 const DRIFT = 0.01;
 const MARGIN_MS_MAX = 3000; // The program's time to stop before the lease really ends.
 const ACK_RANGES_MAX = 16;
-const WINDOW = 128; // Attempts in flight.  The cell stores at most 256 unacknowledged outcomes.
 
 /** The request numbers of a session, and their acknowledgement. */
 export class Numbers {
@@ -51,12 +51,13 @@ export interface Opened {
 /** A session in one cell. */
 export class Session {
   readonly numbers = new Numbers();
+  readonly window = new Window();
   readonly #key: string; // A secret, which console.log() must not show.
   readonly id: string;
   leaseMs = 0;
   /** Until when the program may rely on the session's locks. */
   safeUntil = -Infinity;
-  keepAliveAt: number;
+  keepAliveAt = Infinity;
   /** Why the client no longer renews the session. */
   endReason: string | undefined;
 
@@ -67,14 +68,10 @@ export class Session {
   /** When the binding last changed; Infinity while it is changing. */
   boundAt = 0;
 
-  private inFlight = 0;
-  private readonly queue = new Set<() => void>();
-
   constructor(readonly master: Master, opened: Opened, sentAt: number) {
     this.#key = opened.session;
     this.id = opened.session_id;
     this.renew(sentAt, opened.lease_ms);
-    this.keepAliveAt = sentAt + this.leaseMs / 3;
   }
 
   get key(): string {
@@ -85,6 +82,7 @@ export class Session {
     const safeMs = leaseMs * (1 - DRIFT) - Math.min(leaseMs / 4, MARGIN_MS_MAX);
     this.leaseMs = leaseMs;
     this.safeUntil = Math.max(this.safeUntil, sentAt + safeMs);
+    this.keepAliveAt = Math.min(this.keepAliveAt, sentAt + leaseMs / 3); // It may have shrunk.
   }
 
   isSafe(forMs = 0): boolean {
@@ -101,19 +99,5 @@ export class Session {
   /** The parameters that make a request a command of this session. */
   stamp(params: Params, request: number): Params {
     return { ...params, session: this.key, request, ack: this.numbers.ack(), at_root: true };
-  }
-
-  /** Takes a place in the window.  Returns a promise only if the window is full. */
-  enter(): Promise<void> | undefined {
-    return this.inFlight++ < WINDOW ? undefined : new Promise((resolve) => this.queue.add(resolve));
-  }
-
-  leave(): void {
-    this.inFlight--;
-    for (const next of this.queue) {
-      this.queue.delete(next);
-      next();
-      return;
-    }
   }
 }

@@ -125,7 +125,7 @@ export class Subscription implements Watch {
     this.isSet = false;
     link.watchers.set(this.number, (notice) => this.receive(notice));
     const { number: watch, name, cursor } = this;
-    return { watches: [{ watch, name, cursor, scope, kinds, content, each: true }] };
+    return { watches: [{ watch, name, cursor, scope, kinds, content }] };
   }
 
   private detach(): void {

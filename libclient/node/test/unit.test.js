@@ -179,3 +179,10 @@ test("many calls can share a lock's signal without a warning", async (t) => {
   await Promise.all(Array.from({ length: 20 }, () => cell.stat("a", { signal })));
   assert.equal(warn.mock.callCount(), 0);
 });
+
+test("a shorter lease brings the next KeepAlive forward", () => {
+  const session = new Session(undefined, { lease_ms: 60_000 }, 0);
+  session.keepAliveAt = 40_000;
+  session.renew(20_000, 12_000);
+  assert.equal(session.keepAliveAt, 24_000);
+});

@@ -219,10 +219,38 @@ def _(language, cell, d):
                                           for name in names[at:at + 100]])
         ask("stat", name=d)  # Its reply follows the events.
         wait_for("the watch to pause", lambda: cell.master().status()["watches"] == 0)
+        for number in range(50):  # The cell merges such a backlog for other watches.
+            client.call("node.put", name=names[0], content=str(number))
         assert [ask("next", watch)["name"] for _ in names] == names
+        assert [ask("next", watch)["content"] for _ in range(50)] == [b"%d" % n for n in range(50)]
 
 
-@each("after a pause beyond the lease, the first check shows the loss, and the client recovers")
+@each("a limited wait that a failover has prolonged ends like any other", count=1)
+def _(language, cell, d):
+    with connected(language, cell) as ask:
+        ask("lock", name=f"{d}/a")
+        waiter = ask.begin("lock", name=f"{d}/a", wait_ms=8000)
+        await_claims(cell, f"{d}/a", 2)
+        time.sleep(2.5)
+        cell.master().kill()
+        cell.restart_killed()
+        fails(waiter, "locked")
+
+
+@each("reads queue in the client, where they can't delay a KeepAlive")
+def _(language, cell, d):
+    with Gate(cell.master(), b"node.get") as gate, \
+            connected(language, cell, LOCKD_ENDPOINTS=gate.address, LOCKD_ONLY_GIVEN="1") as ask:
+        ask("put", name=f"{d}/a", content=b"x")
+        reads = [ask.begin("get", name=f"{d}/a") for _ in range(200)]
+        wait_for("a window of reads", lambda: len(gate.held) >= 128)
+        ask("put", name=f"{d}/b", content=b"")
+        assert len({line for writer, line in gate.held if not writer.is_closing()}) <= 128
+        gate.let_pass()
+        assert {read["content"] for read in reads} == {b"x"}
+
+
+@each("a pause beyond the lease costs the lock, and the client recovers")
 def _(language, cell, d):
     name = f"{d}/a"
     with connected(language, cell, lease_ms=3000) as ask, connected(language, cell) as other:

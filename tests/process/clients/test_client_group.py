@@ -51,6 +51,12 @@ def across_cells(language):
             assert sum(each["succeeded"] for each in both) == 1
             assert ask("get", name=f"{a}/f")["generation"] == 1
             fails(ask.begin("list", name=""), "not_possible", "lockctl ls")
+        with connected(language, group["west"], lease_ms=LEASE_MS) as ask:
+            near, far = ask("lock", name=f"{a}/ended"), ask("lock", name=f"{b}/ended")
+            with group.root.client(ADMIN) as operator:
+                listed = operator.read("lock.list", name=f"/ls/local/{a}/ended")["locks"]
+                operator.call("session.end", session_id=listed[0]["claims"][0]["session"])
+            wait_for("the end of both locks", lambda: near.lost.is_set() and far.lost.is_set())
         with connected(language, group["west"], LOCKD_ONLY_GIVEN="1") as ask:
             fails(ask.begin("get", name=f"{a}/f"), "moved", "only the given endpoints")
         admin = {**group.root.identity(ADMIN), "LOCKD_CREDENTIAL_FILE": ""}
@@ -91,7 +97,7 @@ def busy_moves(language):
 for each in LANGUAGES:
     case(f"{each}: a leader, a waiter and a watch move twice, and their first cell is shut down",
          90)(lambda x=each: leader_moves(x))
-    case(f"{each}: guards and transactions span cells, and access lists go to the root cell")(
+    case(f"{each}: guards, transactions and a session's end span cells; acl/ is at the root")(
         lambda x=each: across_cells(x))
     case(f"{each}: a busy lock moves back and forth, and no call fails", 90)(
         lambda x=each: busy_moves(x))

@@ -4,6 +4,7 @@ package lockd;
 
 import com.google.gson.JsonObject;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.BooleanSupplier;
@@ -145,7 +146,12 @@ final class Call {
     }
     Link link = connect(deadline);
     if (purpose == null) {
-      return Link.await(send(link), deadline);
+      enter(cell.reads, deadline);
+      try {
+        return Link.await(send(link), deadline);
+      } finally {
+        cell.reads.release();
+      }
     }
     if (session == null) {
       CompletableFuture<Session> opened;
@@ -154,10 +160,7 @@ final class Call {
       }
       session = Link.await(opened, deadline);
     }
-    if (!session.window.tryAcquire()
-        && !session.window.tryAcquire(deadline - Clock.now(), TimeUnit.MILLISECONDS)) {
-      throw new TimeoutException();
-    }
+    enter(session.window, deadline);
     boolean inWindow = true;
     try {
       awaited = send(link);
@@ -174,6 +177,13 @@ final class Call {
       if (inWindow) {
         session.window.release();
       }
+    }
+  }
+
+  private static void enter(Semaphore window, long deadline)
+      throws InterruptedException, TimeoutException {
+    if (!window.tryAcquire() && !window.tryAcquire(deadline - Clock.now(), TimeUnit.MILLISECONDS)) {
+      throw new TimeoutException();
     }
   }
 
@@ -231,7 +241,7 @@ final class Call {
         && (hasLostAttempt || Json.flag(error.data, "maybe_executed"));
     synchronized (engine) {
       if (error.is(LockdException.EXPIRED)) {
-        engine.end(session, Engine.SESSION_OVER);
+        engine.expired(session, error);
       } else if (error.data.has("bind")) {
         engine.bindings.update(session, error.data);
       }

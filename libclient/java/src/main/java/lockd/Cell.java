@@ -10,6 +10,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeoutException;
 
 /**
@@ -26,6 +27,8 @@ final class Cell {
   private record Greeting(Link link, JsonObject status, LockdException error) {}
 
   final Engine engine;
+  /** Limits the reads in flight, whose replies can delay the reply to a KeepAlive. */
+  final Semaphore reads = new Semaphore(Session.WINDOW);
   List<String> given;
   String id; // Is empty until a group or the cell itself has named it.
   Link link;
@@ -103,7 +106,7 @@ final class Cell {
     }
     String message = "no master is reachable: " + String.join("; ", troubles);
     if (failedRounds == 0 && !engine.closed) {
-      Engine.log(message);
+      engine.background(() -> Engine.log(message)); // A slow logger must not delay the search.
     }
     JsonObject advice = Json.of("retry", "same");
     endRound(null).completeExceptionally(new LockdException(code, message, advice));

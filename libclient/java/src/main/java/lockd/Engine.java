@@ -23,7 +23,6 @@ import java.util.concurrent.TimeoutException;
  */
 final class Engine {
   static final String LEASE_OVER = "its lease wasn't renewed in time";
-  static final String SESSION_OVER = "the cell has ended the session";
   private static final long TICK_MS = 50;
   private static final long GRACE_MS = 45_000; // A session without locks outlasts its lease.
   private static final long BOUND_KEEPALIVE_MS = 250; // A binding should end soon after the move.
@@ -137,6 +136,13 @@ final class Engine {
     }
   }
 
+  /** An operator who ends a session means the client's sessions in all cells. */
+  void expired(Session session, LockdException error) {
+    boolean all = Json.flag(error.data, "ending") && session.endReason == null;
+    List.copyOf(all ? sessions : Set.of(session))
+        .forEach(each -> end(each, "the cell has ended the session"));
+  }
+
   /** Doesn't need the monitor. */
   void close() {
     List<CompletableFuture<Void>> closing = new ArrayList<>();
@@ -208,7 +214,7 @@ final class Engine {
         bindings.update(session, result);
       }
     } else if (error instanceof LockdException e && e.is(LockdException.EXPIRED)) {
-      end(session, SESSION_OVER);
+      expired(session, e);
     } else {
       session.keepAliveAt = Math.min(session.keepAliveAt, Clock.now() + BOUND_KEEPALIVE_MS);
     }

@@ -12,7 +12,7 @@ import java.util.concurrent.Semaphore;
 final class Session {
   private static final long MARGIN_MS_MAX = 3000; // To stop before the lease really ends.
   private static final int ACK_RANGES_MAX = 16;
-  private static final int WINDOW = 128; // The cell stores at most 256 unacknowledged outcomes.
+  static final int WINDOW = 128; // The cell stores at most 256 unacknowledged outcomes.
 
   /**
    * A client has two sessions in a cell. If it wrote in the session of its locks, a deletion could

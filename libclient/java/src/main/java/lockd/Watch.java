@@ -46,7 +46,7 @@ public final class Watch implements AutoCloseable {
 
     Request(LockdClient client, String name) {
       this.client = client;
-      params = Json.of("name", Names.full(name), "cursor", "", "each", true);
+      params = Json.of("name", Names.full(name), "cursor", "");
     }
 
     public Request scope(Scope scope) {

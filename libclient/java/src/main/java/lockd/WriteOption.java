@@ -26,6 +26,6 @@ public final class WriteOption {
 
   /** The cell deletes the file when it hasn't been written for this long. Zero means never. */
   public static WriteOption ttl(Duration ttl) {
-    return new WriteOption("ttl_ms", ttl.toMillis());
+    return new WriteOption("ttl_ms", ttl.isZero() ? 0 : Math.max(1, ttl.toMillis()));
   }
 }
