@@ -24,22 +24,21 @@ static bool may_be_executed(const void *record)
 
 static enum retry retry_of(const struct wire_reply *reply)
 {
-    switch (reply->error) {
-    case WIRE_NOT_MASTER:
-    case WIRE_UNAVAILABLE:
-    case WIRE_TOO_OLD:
-    case WIRE_OLD_EPOCH:
-    case WIRE_PAUSED:
+    const enum wire_error error = reply->error;
+    if (needs_reconnect(reply) || error == WIRE_TOO_OLD || error == WIRE_OLD_EPOCH ||
+        error == WIRE_PAUSED) {
         return RETRY_SAME;
-    case WIRE_UNKNOWN_OUTCOME: /* With a position: the outcome was acknowledged and forgotten. */
-        return reply->has_position ? RETRY_NO : RETRY_SAME;
-    case WIRE_OVERLOADED: /* The cell stores the refusal by a quota, which has no retry_ms. */
-        return reply->has_position && reply->retry_ms == 0 ? RETRY_NO : RETRY_SAME;
-    case WIRE_MOVED: /* A cancellation that is too late only repeats its target's error. */
-        return reply->method == OP_LOCK_CANCEL ? RETRY_NO : RETRY_NEW;
-    default:
-        return RETRY_NO;
     }
+    if (error == WIRE_UNKNOWN_OUTCOME) {
+        /* With a position, the outcome was acknowledged and forgotten. */
+        return reply->has_position ? RETRY_NO : RETRY_SAME;
+    }
+    if (error == WIRE_OVERLOADED) {
+        /* The cell stores the refusal by a quota, which has no retry_ms. */
+        return reply->has_position && reply->retry_ms == 0 ? RETRY_NO : RETRY_SAME;
+    }
+    /* A cancellation that is too late only repeats its target's error. */
+    return error == WIRE_MOVED && reply->method != OP_LOCK_CANCEL ? RETRY_NEW : RETRY_NO;
 }
 
 /* The state has refused the request number itself, and so every attempt with that number.  That

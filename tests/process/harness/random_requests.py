@@ -176,7 +176,8 @@ class Requests:
     def operations(self):
         def operation():
             op = self.pick("put", "put", "create", "delete", "set_acl", "get")
-            return {"op": op, **self.parameters(f"node.{op}", ("numbered", "level", "cached", "leader"))}
+            omitted = ("numbered", "level", "cached", "leader")
+            return {"op": op, **self.parameters(f"node.{op}", omitted)}
 
         if self.chance(40):
             return [operation()] * self.pick(64, 127, 128, 129)

@@ -181,7 +181,8 @@ static void answers_at_levels(void **state)
     reply.outcome = SERVICE_REFUSED;
     reply.rc = LEASE_DENIED;
     expect(*state, &reply,
-           "\"data\":{\"code\":\"denied\",\"level\":\"lease\",\"age_ms\":5," POSITION ",\"retry\":");
+           "\"data\":{\"code\":\"denied\",\"level\":\"lease\",\"age_ms\":5," POSITION
+           ",\"retry\":");
 }
 
 /* ------------------------------------------------------------------- caches */
