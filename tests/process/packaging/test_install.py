@@ -249,8 +249,9 @@ def _():
 @case("links in the installed manual, alerts, manual pages and headers lead to installed files")
 def _():
     manual = find(installed(), "doc") / "lockd"
+    code = re.compile(r"^```.*?^```$", re.MULTILINE | re.DOTALL)
     links = [(page, page.parent / link) for page in manual.rglob("*.md")
-             for link in re.findall(r"\]\(([^)#:]+)[)#]", page.read_text())]
+             for link in re.findall(r"\]\(([^)#:]+)[)#]", code.sub("", page.read_text()))]
     for file in (find(installed(), "lockd.rules.yml"), *installed().rglob("lockd*.h"),
                  *installed().rglob("man?/*")):
         named = re.findall(r"docs/[\w/-]+\.(?:md|c)\b", file.read_text().replace("\\-", "-"))
