@@ -333,7 +333,11 @@ void audit_proposed(struct world *w, const struct replica *r, const struct store
         struct lease_command c;
         while (read_left(&reader) > 0 && lease_command_decode(&reader, &c)) {
             if (c.type == LEASE_CMD_SESSION_EXPIRE) {
-                links_expiry_proposed(w, r, c.target.session);
+                /* A KeepAlive doesn't postpone the end of a session that an operator has ended. */
+                const struct model_session *s = model_session(&w->audit->model, c.target.session);
+                if (s == NULL || s->ending_slot == 0) {
+                    links_expiry_proposed(w, r, c.target.session);
+                }
                 audit_expiry_proposed(w, c.target.session);
             } else if (c.type == LEASE_CMD_NODE_OLD) {
                 audit_expiry_of_file(w, &c);
