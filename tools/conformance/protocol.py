@@ -151,7 +151,7 @@ PARAMETERS: dict[str, tuple[Check, str]] = {
     "limit": (POSITIVE, "an integer from 1 to 2^53 - 1"),
     "level": (_matches("linearizable|lease|sequential|stale"), "a read level"),
     **dict.fromkeys(("cell", "partner"), (_matches("[0-9a-f]{16}"), "16 hexadecimal digits")),
-    "ticket": (_matches("[0-9a-f]{32}"), 'that of the error "moved": 32 hexadecimal digits'),
+    "ticket": (_matches("[0-9a-f]{32}"), 'the 32 hexadecimal digits from a "moved" error'),
     "watches": (_is_list(lambda _: True, 1000), "a list of 1 to 1000 watches"),
     "watch": (POSITIVE, "an integer from 1 to 2^53 - 1"),
     "scope": (_matches("node|children|subtree"), '"node", "children" or "subtree"'),

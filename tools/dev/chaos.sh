@@ -60,8 +60,9 @@
 #     `overloaded` while a replica lacks space or memory.
 #
 # In the workload `languages`, clients in C, Python, Go, Java and Node contend for the same locks,
-# and write files under them.  The faults are those of `cell`, while the locks keep moving between
-# two cells.  lockcheck(1) judges the history.  Run tools/dev/clients.sh build first.
+# and write files while they hold them.  The locks keep moving between two cells.  This workload
+# injects the same faults as the workload `cell`, and lockcheck(1) checks its history.  Run
+# tools/dev/clients.sh build first.
 #
 # After a run of `moves` or `transfers` has passed, the test checks its own checker.  It plants a
 # violation of each rule in the recorded history, and fails unless the checker finds them all.
