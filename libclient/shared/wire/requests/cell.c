@@ -132,7 +132,7 @@ WIRE_PARAMS(OP_GROUP_TAKE, "Completes the migration of a directory to this cell.
     /* check= */ NULL,
     WIRE_FIELD(CUSTOM, ticket, "ticket", REQUIRED, "`ticket` of the error moved.",
                .codec = &wire_ticket_codec,
-               .expected = "that of the error \"moved\": 32 hexadecimal digits"));
+               .expected = "the 32 hexadecimal digits from a \"moved\" error"));
 
 WIRE_PARAMS(OP_GROUP_ORDER, "For administrators: executes a command of `lockctl group`.",
     /* check= */ NULL,
