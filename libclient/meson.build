@@ -12,6 +12,9 @@ wire_sources = files(
 wire_lib = static_library('wire', wire_sources, include_directories: root, dependencies: jansson,
   pic: true, gnu_symbol_visibility: 'hidden')
 
+# The search for deadlocks, for lockctl and the web console.
+deadlock_lib = static_library('deadlock', 'shared/deadlock/stuck.c', include_directories: root)
+
 # What a cell's status means, in words; the daemon and the tools use it, too.
 health_lib = static_library('health',
   'shared/health/group.c', 'shared/health/member.c',

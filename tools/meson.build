@@ -1,5 +1,5 @@
 # It contains the client library, because commands for operators use its raw clients.
-lockctl_libs = [mover_lib, client_libs, wire_lib, store_lib, lease_lib, paxos_lib]
+lockctl_libs = [mover_lib, client_libs, deadlock_lib, wire_lib, store_lib, lease_lib, paxos_lib]
 lockctl_exe = executable('lockctl',
   'lockctl/cli/commands.c', 'lockctl/cli/global_options.c', 'lockctl/cli/habits.c',
   'lockctl/cli/help.c', 'lockctl/cli/if_lock.c', 'lockctl/cli/main.c', 'lockctl/cli/names.c',
@@ -35,7 +35,7 @@ lockctl_exe = executable('lockctl',
   'lockctl/commands/hold/wait.c',
   'lockctl/commands/locks/claims.c', 'lockctl/commands/locks/deadlock.c',
   'lockctl/commands/locks/history.c', 'lockctl/commands/locks/locks.c',
-  'lockctl/commands/locks/past.c', 'lockctl/commands/locks/stuck.c',
+  'lockctl/commands/locks/past.c',
   'lockctl/commands/setup/folders.c', 'lockctl/commands/setup/issue.c',
   'lockctl/commands/setup/plan.c', 'lockctl/commands/setup/setup.c',
   'lockctl/commands/top/data.c', 'lockctl/commands/top/feed.c', 'lockctl/commands/top/frame.c',

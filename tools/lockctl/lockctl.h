@@ -46,9 +46,6 @@ enum {
 
 #define DEFAULT_ENDPOINTS "127.0.0.1:7400"
 
-/* In the label of a lockctl that runs in the CMD of another one, before that one's session. */
-#define LABEL_WITHIN " within "
-
 struct lockctl {
     struct lockd_client *client;
     enum output output;

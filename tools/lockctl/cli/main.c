@@ -2,6 +2,7 @@
  *
  * main.c -- main(), which finds the subcommand and makes its client.
  */
+#include "libclient/shared/deadlock/stuck.h"
 #include "libclient/driver/raw.h"
 #include "tools/lockctl/cli/commands.h"
 #include "tools/lockctl/client/cell_calls.h"

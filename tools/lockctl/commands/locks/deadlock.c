@@ -15,8 +15,8 @@
  */
 #include "tools/lockctl/commands/locks/deadlock.h"
 
+#include "libclient/shared/deadlock/stuck.h"
 #include "tools/lockctl/commands/locks/claims.h"
-#include "tools/lockctl/commands/locks/stuck.h"
 #include "tools/lockctl/commands/tree/batch.h"
 #include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/output/json_members.h"
@@ -28,22 +28,37 @@
 
 enum { PAUSE_MS = 5 };
 
-#define NONE SIZE_MAX
+struct listed_claim {
+    const char *name; /* The name of the lock. */
+    const struct lockd_claim *claim;
+    uint32_t lock; /* The lock's index, from 0. */
+};
+
+struct party_name {
+    const char *id, *label;
+};
 
 /* The claims of all locks for which sessions wait. */
 struct claim_list {
     struct claim_reader reader; /* Owns the claims. */
     struct listed_claim *rows;
-    size_t count, capacity, locks_count;
+    size_t count, capacity;
+    uint32_t locks_count;
 };
 
 struct deadlocks {
-    struct listed_claim
-        *rows; /* The claims that are in both lists, in the order of the second. */
+    struct listed_claim *claims; /* Those that are in both lists, in the order of the second. */
+    struct party_claim *rows;    /* One for each of them. */
     size_t count;
     struct party *parties;
+    struct party_name *names; /* One for each party. */
     size_t parties_count;
 };
+
+static bool claim_waits(const struct lockd_claim *claim)
+{
+    return !claim->held && !claim->delayed;
+}
 
 static bool waits(const struct listed_claim *row)
 {
@@ -104,15 +119,21 @@ static int compare_claims(const void *a, const void *b)
 static void join_lists(struct deadlocks *d, struct claim_list *first,
                        const struct claim_list *second)
 {
+    d->claims = batch_allocate((second->count + 1) * sizeof *d->claims);
     d->rows = batch_allocate((second->count + 1) * sizeof *d->rows);
     if (first->count == 0) {
         return;
     }
     qsort(first->rows, first->count, sizeof *first->rows, compare_claims);
-    for (size_t i = 0; i < second->count; i++) {
-        if (bsearch(&second->rows[i], first->rows, first->count, sizeof *first->rows,
-                    compare_claims) != NULL) {
-            d->rows[d->count++] = second->rows[i];
+    for (const struct listed_claim *row = second->rows; row < second->rows + second->count; row++) {
+        if (bsearch(row, first->rows, first->count, sizeof *first->rows, compare_claims) != NULL) {
+            d->claims[d->count] = *row;
+            d->rows[d->count++] =
+                (struct party_claim){.lock = row->lock,
+                                     .places = row->claim->places,
+                                     .held = row->claim->held,
+                                     .waits = waits(row),
+                                     .exclusive = row->claim->mode == LOCKD_EXCLUSIVE};
         }
     }
 }
@@ -129,23 +150,24 @@ static void find_parties(struct deadlocks *d)
 {
     struct listed_claim **sorted = batch_allocate((d->count + 1) * sizeof *sorted);
     d->parties = batch_allocate((d->count + 1) * sizeof *d->parties);
+    d->names = batch_allocate((d->count + 1) * sizeof *d->names);
     for (size_t i = 0; i < d->count; i++) {
-        sorted[i] = &d->rows[i];
+        sorted[i] = &d->claims[i];
     }
     qsort((void *)sorted, d->count, sizeof *sorted, compare_sessions);
     for (size_t i = 0; i < d->count; i++) {
         if (i == 0 || compare_sessions(&sorted[i - 1], &sorted[i]) != 0) {
-            d->parties[d->parties_count++] = (struct party){.id = sorted[i]->claim->session,
-                                                            .label = sorted[i]->claim->label};
+            d->names[d->parties_count++] = (struct party_name){.id = sorted[i]->claim->session,
+                                                               .label = sorted[i]->claim->label};
         }
-        sorted[i]->party = &d->parties[d->parties_count - 1];
+        d->rows[sorted[i] - d->claims].party = &d->parties[d->parties_count - 1];
     }
     free((void *)sorted);
 }
 
-static int compare_ids(const void *id, const void *party)
+static int compare_ids(const void *id, const void *name)
 {
-    return strcmp(id, ((const struct party *)party)->id);
+    return strcmp(id, ((const struct party_name *)name)->id);
 }
 
 /* Links each session to the `lockctl lock` in whose CMD it runs, which its label names.  That
@@ -153,40 +175,36 @@ static int compare_ids(const void *id, const void *party)
 static void find_outer(struct deadlocks *d)
 {
     for (size_t i = 0; i < d->parties_count; i++) {
-        const char *within = strstr(d->parties[i].label, LABEL_WITHIN);
-        if (within != NULL) {
-            d->parties[i].outer = bsearch(within + strlen(LABEL_WITHIN), d->parties,
-                                          d->parties_count, sizeof *d->parties, compare_ids);
-        }
+        const char *within = strstr(d->names[i].label, LABEL_WITHIN);
+        const struct party_name *outer =
+            within == NULL ? NULL
+                           : bsearch(within + strlen(LABEL_WITHIN), d->names, d->parties_count,
+                                     sizeof *d->names, compare_ids);
+        d->parties[i].outer = outer == NULL ? NULL : &d->parties[outer - d->names];
     }
 }
 
 /* ------------------------------------------------------------------ output */
 
-static struct party *next_party(const struct party *party)
+static void print_party(const struct deadlocks *d, const struct party *party)
 {
-    return party->wait != NULL ? party->blocker->party : party->inner;
-}
-
-static void print_party(const struct party *party)
-{
-    const struct listed_claim *wait = party->wait, *blocker = party->blocker;
-    const struct party *next = next_party(party);
+    const struct party_name *own = &d->names[party - d->parties];
+    const struct party_name *next = &d->names[stuck_next_party(party) - d->parties];
     char since[32];
-    if (wait == NULL) {
-        printf("  session %s (%s) is waiting for its CMD, which has the session %s\n", party->id,
-               party->label, next->id);
+    if (party->wait == NULL) {
+        printf("  session %s (%s) is waiting for its CMD, which has the session %s\n", own->id,
+               own->label, next->id);
         return;
     }
+    const struct listed_claim *wait = &d->claims[party->wait - d->rows];
     time_text(wait->claim->since_ms, since);
-    printf("  session %s (%s) has been waiting since %s for %s, "
-           "which ", party->id, party->label, since,
+    printf("  session %s (%s) has been waiting since %s for %s, which ", own->id, own->label, since,
            wait->name);
-    if (next == party) {
+    if (next == own) {
         printf("it holds itself");
     } else {
         printf("session %s %s", next->id,
-               blocker->claim->held ? "holds" : "is also waiting for, and will get first");
+               party->blocker->held ? "holds" : "is also waiting for, and will get first");
     }
     if (wait->claim->places > 1) {
         printf("; all its %u places are taken by waiting sessions", wait->claim->places);
@@ -194,68 +212,50 @@ static void print_party(const struct party *party)
     putchar('\n');
 }
 
-static json_t *party_json(const struct party *party)
+static json_t *party_json(const struct deadlocks *d, const struct party *party)
 {
+    const struct party_name *own = &d->names[party - d->parties];
+    const struct party_name *next = &d->names[stuck_next_party(party) - d->parties];
     json_t *object = json_object();
-    set_text(object, "session", party->id);
-    set_text(object, "label", party->label);
+    set_text(object, "session", own->id);
+    set_text(object, "label", own->label);
     if (party->wait == NULL) {
-        set_text(object, "inner", party->inner->id);
+        set_text(object, "inner", next->id);
         return object;
     }
-    set_text(object, "waits_for", party->wait->name);
-    set_text(object, "mode", mode_text(party->wait->claim->mode));
-    set_number(object, "since_ms", party->wait->claim->since_ms);
-    set_text(object, party->blocker->claim->held ? "held_by" : "behind", next_party(party)->id);
+    const struct listed_claim *wait = &d->claims[party->wait - d->rows];
+    set_text(object, "waits_for", wait->name);
+    set_text(object, "mode", mode_text(wait->claim->mode));
+    set_number(object, "since_ms", wait->claim->since_ms);
+    set_text(object, party->blocker->held ? "held_by" : "behind", next->id);
     return object;
 }
 
-static void print_cycle(const struct lockctl *ctl, const struct party *first)
+static void print_cycle(const struct lockctl *ctl, const struct deadlocks *d,
+                        const struct party *party, size_t length)
 {
-    const struct party *party = first;
-    size_t count = 0;
-    do {
-        count++;
-        party = next_party(party);
-    } while (party != first);
     if (ctl->output == OUTPUT_JSON) {
         json_t *object = json_object(), *sessions = json_array();
-        do {
-            json_array_append_new(sessions, party_json(party));
-            party = next_party(party);
-        } while (party != first);
+        for (size_t i = 0; i < length; i++, party = stuck_next_party(party)) {
+            json_array_append_new(sessions, party_json(d, party));
+        }
         json_object_set_new(object, "deadlock", sessions);
         print_line(object);
         return;
     }
-    printf("deadlock of %zu session%s:\n", count, count == 1 ? "" : "s");
-    do {
-        print_party(party);
-        party = next_party(party);
-    } while (party != first);
+    printf("deadlock of %zu session%s:\n", length, length == 1 ? "" : "s");
+    for (size_t i = 0; i < length; i++, party = stuck_next_party(party)) {
+        print_party(d, party);
+    }
 }
 
-/* Prints each cycle once.  Walks from each stuck session until it meets a session that was seen
- * before.  If a walk meets itself, that session is in a new cycle. */
 static void print_cycles(const struct lockctl *ctl, const struct deadlocks *d, size_t stuck)
 {
-    size_t in_cycles = 0;
-    for (size_t i = 0; i < d->parties_count; i++) {
-        struct party *party = &d->parties[i];
-        while (party->stuck && party->seen == 0) {
-            party->seen = i + 1;
-            party = next_party(party);
-        }
-        if (!party->stuck || party->seen != i + 1) {
-            continue;
-        }
-        print_cycle(ctl, party);
-        const struct party *first = party;
-        do {
-            in_cycles++;
-            party->seen = NONE;
-            party = next_party(party);
-        } while (party != first);
+    size_t in_cycles = 0, cursor = 0, length = 0;
+    for (const struct party *first;
+         (first = stuck_next_cycle(d->parties, d->parties_count, &cursor, &length)) != NULL;) {
+        print_cycle(ctl, d, first, length);
+        in_cycles += length;
     }
     if (ctl->output != OUTPUT_JSON && stuck > in_cycles) {
         printf("%zu more session%s for these\n", stuck - in_cycles,
@@ -277,14 +277,19 @@ enum exit_code deadlock_print(const struct lockctl *ctl)
         join_lists(&d, &first, &second);
         find_parties(&d);
         find_outer(&d);
-        const size_t stuck = stuck_find(d.rows, d.count, d.parties, d.parties_count);
+        size_t stuck = 0;
+        if (!stuck_find(d.rows, d.count, d.parties, d.parties_count, &stuck)) {
+            (void)batch_require(/* memory= */ NULL);
+        }
         print_cycles(ctl, &d, stuck);
         if (stuck == 0 && ctl->output != OUTPUT_JSON) {
             printf("there is no deadlock\n");
         }
         code = stuck > 0 ? EXIT_CONFLICT : EXIT_DONE;
     }
+    free(d.claims);
     free(d.rows);
+    free(d.names);
     free(d.parties);
     free_list(&first);
     free_list(&second);

@@ -6,9 +6,7 @@
  * That may unblock the waits for its claims, and so free other sessions.  The sessions that
  * remain are stuck.
  */
-#include "tools/lockctl/commands/locks/stuck.h"
-
-#include "tools/lockctl/commands/tree/batch.h"
+#include "libclient/shared/deadlock/stuck.h"
 
 #include <stdlib.h>
 
@@ -19,8 +17,8 @@ struct conflict_queue {
     uint64_t holders; /* The stuck holders that conflict. */
     /* The first stuck waiter that conflicts, and the first such waiter of another session: a
      * session doesn't wait for its own earlier wait.  Both only advance. */
-    struct listed_claim *first, *second;
-    struct listed_claim *end;
+    struct party_claim *first, *second;
+    struct party_claim *end;
 };
 
 struct stuck_search {
@@ -28,14 +26,9 @@ struct stuck_search {
     struct party *freed;                /* Freed sessions whose claims have yet to be visited. */
 };
 
-static bool is_exclusive(const struct listed_claim *row)
+static bool conflicts(const struct conflict_queue *q, const struct party_claim *row)
 {
-    return row->claim->mode == LOCKD_EXCLUSIVE;
-}
-
-static bool conflicts(const struct conflict_queue *q, const struct listed_claim *row)
-{
-    return q->exclusive || is_exclusive(row) || (row->claim->places > 0 && row->claim->held);
+    return q->exclusive || row->exclusive || (row->places > 0 && row->held);
 }
 
 static void drop_reason(struct stuck_search *s, struct party *party)
@@ -48,23 +41,23 @@ static void drop_reason(struct stuck_search *s, struct party *party)
 }
 
 static void unblock(struct stuck_search *s, const struct conflict_queue *q,
-                    struct listed_claim *row)
+                    struct party_claim *row)
 {
-    if (row->blocked && is_exclusive(row) == q->exclusive) {
+    if (row->blocked && row->exclusive == q->exclusive) {
         row->blocked = false;
         drop_reason(s, row->party);
     }
 }
 
-static bool blocks(const struct conflict_queue *q, const struct listed_claim *row)
+static bool blocks(const struct conflict_queue *q, const struct party_claim *row)
 {
-    return claim_waits(row->claim) && row->party->stuck && conflicts(q, row);
+    return row->waits && row->party->stuck && conflicts(q, row);
 }
 
 /* Unblocks the waits that no stuck claim is ahead of. */
 static void advance(struct stuck_search *s, struct conflict_queue *q)
 {
-    const uint64_t places = q->end[-1].claim->places;
+    const uint64_t places = q->end[-1].places;
     if (q->holders >= (places > 0 ? places : 1)) {
         return;
     }
@@ -84,9 +77,9 @@ static void advance(struct stuck_search *s, struct conflict_queue *q)
     }
 }
 
-static void add_row(struct stuck_search *s, struct listed_claim *row)
+static void add_row(struct stuck_search *s, struct party_claim *row)
 {
-    row->blocked = claim_waits(row->claim);
+    row->blocked = row->waits;
     row->party->reasons += row->blocked;
     row->next_of_party = row->party->rows;
     row->party->rows = row;
@@ -96,7 +89,7 @@ static void add_row(struct stuck_search *s, struct listed_claim *row)
             *q = (struct conflict_queue){.exclusive = i == 1, .first = row, .second = row};
         }
         q->end = row + 1;
-        q->holders += row->claim->held && conflicts(q, row);
+        q->holders += row->held && conflicts(q, row);
     }
 }
 
@@ -105,11 +98,11 @@ static void visit_freed(struct stuck_search *s)
     while (s->freed != NULL) {
         const struct party *party = s->freed;
         s->freed = party->next_freed;
-        for (const struct listed_claim *row = party->rows; row != NULL;
+        for (const struct party_claim *row = party->rows; row != NULL;
              row = row->next_of_party) {
             for (int i = 0; i < 2; i++) {
                 struct conflict_queue *q = &s->queues[row->lock][i];
-                q->holders -= row->claim->held && conflicts(q, row);
+                q->holders -= row->held && conflicts(q, row);
                 advance(s, q);
             }
         }
@@ -120,12 +113,12 @@ static void visit_freed(struct stuck_search *s)
 }
 
 /* Gives each stuck session its first wait that is blocked, and a claim that blocks it. */
-static void name_blockers(const struct stuck_search *s, struct listed_claim *rows, size_t count)
+static void name_blockers(const struct stuck_search *s, struct party_claim *rows, size_t count)
 {
-    const struct listed_claim *holder = NULL; /* All holders of a lock have the same mode. */
-    for (const struct listed_claim *row = rows; row < rows + count; row++) {
-        const struct conflict_queue *q = &s->queues[row->lock][is_exclusive(row)];
-        holder = row->claim->held && row->party->stuck ? row : holder;
+    const struct party_claim *holder = NULL; /* All holders of a lock have the same mode. */
+    for (const struct party_claim *row = rows; row < rows + count; row++) {
+        const struct conflict_queue *q = &s->queues[row->lock][row->exclusive];
+        holder = row->held && row->party->stuck ? row : holder;
         if (row->blocked && row->party->wait == NULL) {
             row->party->wait = row;
             row->party->blocker = q->holders > 0                  ? holder
@@ -135,14 +128,18 @@ static void name_blockers(const struct stuck_search *s, struct listed_claim *row
     }
 }
 
-size_t stuck_find(struct listed_claim *rows, size_t rows_count, struct party *parties,
-                  size_t parties_count)
+bool stuck_find(struct party_claim *rows, size_t rows_count, struct party *parties,
+                size_t parties_count, size_t *ret_stuck)
 {
+    *ret_stuck = 0;
     if (rows_count == 0) {
-        return 0;
+        return true;
     }
-    const size_t locks_count = rows[rows_count - 1].lock + 1;
-    struct stuck_search s = {.queues = batch_allocate(locks_count * sizeof *s.queues)};
+    const size_t locks_count = (size_t)rows[rows_count - 1].lock + 1;
+    struct stuck_search s = {.queues = calloc(locks_count, sizeof *s.queues)};
+    if (s.queues == NULL) {
+        return false;
+    }
     for (size_t i = 0; i < rows_count; i++) {
         add_row(&s, &rows[i]);
     }
@@ -157,17 +154,39 @@ size_t stuck_find(struct listed_claim *rows, size_t rows_count, struct party *pa
         drop_reason(&s, &parties[i]);
     }
     for (size_t i = 0; i < rows_count; i++) {
-        advance(&s, &s.queues[rows[i].lock][is_exclusive(&rows[i])]);
+        advance(&s, &s.queues[rows[i].lock][rows[i].exclusive]);
     }
     visit_freed(&s);
     name_blockers(&s, rows, rows_count);
     free((void *)s.queues);
-    size_t stuck = 0;
     for (struct party *party = parties; party < parties + parties_count; party++) {
-        stuck += party->stuck;
+        *ret_stuck += party->stuck;
         if (party->stuck && party->outer != NULL) {
             party->outer->inner = party;
         }
     }
-    return stuck;
+    return true;
+}
+
+/* Walks from each stuck session until it meets a session that was seen before.  If a walk meets
+ * itself, that session is in a new cycle. */
+const struct party *stuck_next_cycle(struct party *parties, size_t parties_count, size_t *cursor,
+                                     size_t *ret_length)
+{
+    while (*cursor < parties_count) {
+        struct party *party = &parties[(*cursor)++];
+        while (party->stuck && party->walk == 0) {
+            party->walk = *cursor;
+            party = stuck_next_party(party);
+        }
+        if (party->stuck && party->walk == *cursor) {
+            *ret_length = 1;
+            for (const struct party *p = stuck_next_party(party); p != party;
+                 p = stuck_next_party(p)) {
+                ++*ret_length;
+            }
+            return party;
+        }
+    }
+    return NULL;
 }

@@ -2,9 +2,7 @@
  *
  * The search for stuck sessions agrees with its definition, on random queues.
  */
-#define print_error lockctl_print_error /* cmocka has a function of this name. */
-#include "tools/lockctl/commands/locks/stuck.c"    /* NOLINT(bugprone-suspicious-include) */
-#undef print_error
+#include "libclient/shared/deadlock/stuck.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,16 +13,10 @@ enum { PARTIES = 7, LOCKS = 4, ROWS_MAX = LOCKS * 8 };
 
 struct world {
     struct party parties[PARTIES];
-    struct lockd_claim claims[ROWS_MAX];
-    struct listed_claim rows[ROWS_MAX];
+    struct party_claim rows[ROWS_MAX];
     size_t count;
     uint64_t seed;
 };
-
-void *batch_allocate(size_t size)
-{
-    return calloc(1, size);
-}
 
 static uint32_t draw(struct world *w, uint32_t bound)
 {
@@ -32,7 +24,7 @@ static uint32_t draw(struct world *w, uint32_t bound)
     return (uint32_t)(w->seed >> 33) % bound;
 }
 
-static void add_lock(struct world *w, size_t lock)
+static void add_lock(struct world *w, uint32_t lock)
 {
     const uint32_t places = draw(w, 4) == 0 ? 1 + draw(w, 3) : 0;
     const bool shared = places > 0 || draw(w, 2) == 0;
@@ -41,24 +33,22 @@ static void add_lock(struct world *w, size_t lock)
     for (uint32_t i = 0; i < count; i++) {
         const bool delayed = i < holders && draw(w, 8) == 0;
         const bool is_shared = i < holders || places > 0 ? shared : draw(w, 2) == 0;
-        w->claims[w->count] =
-            (struct lockd_claim){.held = i < holders && !delayed,
-                                 .delayed = delayed,
-                                 .mode = is_shared ? LOCKD_SHARED : LOCKD_EXCLUSIVE,
-                                 .places = (uint16_t)places};
-        w->rows[w->count] = (struct listed_claim){
-            .claim = &w->claims[w->count], .lock = lock, .party = &w->parties[draw(w, PARTIES)]};
-        w->count++;
+        w->rows[w->count++] = (struct party_claim){.party = &w->parties[draw(w, PARTIES)],
+                                                   .lock = lock,
+                                                   .places = places,
+                                                   .held = i < holders && !delayed,
+                                                   .waits = i >= holders,
+                                                   .exclusive = !is_shared};
     }
 }
 
-static bool is_ahead(const struct listed_claim *row, const struct listed_claim *wait)
+static bool is_ahead(const struct party_claim *row, const struct party_claim *wait)
 {
-    const bool excludes = is_exclusive(row) || is_exclusive(wait);
+    const bool excludes = row->exclusive || wait->exclusive;
     return row < wait && row->lock == wait->lock &&
-           (row->claim->held
-                ? excludes || wait->claim->places > 0
-                : excludes && claim_waits(row->claim) && row->party != wait->party);
+           (row->held
+                ? excludes || wait->places > 0
+                : excludes && row->waits && row->party != wait->party);
 }
 
 static bool has_reason(const struct world *w, const bool stuck[PARTIES], size_t party)
@@ -67,13 +57,13 @@ static bool has_reason(const struct world *w, const bool stuck[PARTIES], size_t 
     for (size_t i = 0; i < PARTIES; i++) {
         found |= stuck[i] && w->parties[i].outer == &w->parties[party];
     }
-    for (const struct listed_claim *wait = w->rows; wait < w->rows + w->count; wait++) {
+    for (const struct party_claim *wait = w->rows; wait < w->rows + w->count; wait++) {
         uint64_t ahead = 0;
-        for (const struct listed_claim *row = w->rows; row < wait; row++) {
+        for (const struct party_claim *row = w->rows; row < wait; row++) {
             ahead += is_ahead(row, wait) && stuck[row->party - w->parties];
         }
-        found |= wait->party == &w->parties[party] && claim_waits(wait->claim) && ahead > 0 &&
-                 ahead >= wait->claim->places;
+        found |= wait->party == &w->parties[party] && wait->waits && ahead > 0 &&
+                 ahead >= wait->places;
     }
     return found;
 }
@@ -85,7 +75,7 @@ static void agrees_with_the_definition(void **state)
     for (uint64_t seed = 1; seed <= 5000; seed++) {
         struct world w = {.seed = seed};
         bool stuck[PARTIES];
-        for (size_t lock = 0, locks = 1 + draw(&w, LOCKS); lock < locks; lock++) {
+        for (uint32_t lock = 0, locks = 1 + draw(&w, LOCKS); lock < locks; lock++) {
             add_lock(&w, lock);
         }
         for (size_t i = 0; i < PARTIES; i++) {
@@ -95,7 +85,9 @@ static void agrees_with_the_definition(void **state)
         for (size_t i = 0; i < (size_t)PARTIES * PARTIES; i++) {
             stuck[i % PARTIES] = has_reason(&w, stuck, i % PARTIES);
         }
-        worlds[stuck_find(w.rows, w.count, w.parties, PARTIES) > 0]++;
+        size_t count = 0;
+        assert_true(stuck_find(w.rows, w.count, w.parties, PARTIES, &count));
+        worlds[count > 0]++;
         for (size_t i = 0; i < PARTIES; i++) {
             const struct party *p = &w.parties[i];
             assert_int_equal(p->stuck, stuck[i]);
