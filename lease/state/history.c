@@ -59,7 +59,6 @@ enum {
     EVENT_OLD_ELSEWHERE = 64,
     EVENT_PRINCIPAL = 128,
 
-    EVENT_FIXED_SIZE = 1 + 1 + 8 + 8 + 8 + 2 + 1,
     EVENT_WRITE_SIZE = 8 + 4,
     EVENT_PARENT_SIZE = 8,
     EVENT_LOCK_SIZE = 8 + 8 + 4,
@@ -210,6 +209,35 @@ bool event_decode(struct bytes events, uint32_t *offset, struct lease_event *ret
     *offset += (uint32_t)r.at;
     *ret_event = e;
     return true;
+}
+
+static uint32_t u16_at(const uint8_t *at)
+{
+    return (uint32_t)at[0] << 8 | at[1];
+}
+
+/* The events of a chunk were checked when they entered the state. */
+struct bytes event_skip(const struct chunk *chunk, uint32_t *offset)
+{
+    enum { PATH_AT = EVENT_FIXED_SIZE - 1 };
+    const uint8_t *begin = chunk->events + *offset;
+    const enum lease_change change = (enum lease_change)begin[0];
+    const uint8_t flags = begin[1];
+    const struct bytes path = bytes_of(begin + PATH_AT, u16_at(begin + PATH_AT - 2));
+    const uint8_t *at = path.data + path.size;
+    at += 1 + at[0];
+    if (writes_content(change)) {
+        at += EVENT_WRITE_SIZE;
+        at += (flags & EVENT_CONTENT) != 0 ? u16_at(at - 2) : 0;
+    }
+    at += creates_or_deletes(change) ? EVENT_PARENT_SIZE : 0;
+    at += changes_lock(change) ? EVENT_LOCK_SIZE : 0;
+    at += (flags & EVENT_OLD) != 0 ? 2 + u16_at(at) : 0;
+    at += (flags & EVENT_OLD_ELSEWHERE) != 0 ? 8 : 0;
+    at += (flags & EVENT_PRINCIPAL) != 0 ? 1 + at[0] : 0;
+    *offset += (uint32_t)(at - begin);
+    assert(*offset <= chunk->size);
+    return path;
 }
 
 /* ------------------------------------------------------------------ chunks */

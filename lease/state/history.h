@@ -19,6 +19,8 @@
 
 enum {
     CHUNK_CAPACITY = 8 * 1024, /* Bytes of events. A larger event has a chunk of its own. */
+    EVENT_FIXED_SIZE = 1 + 1 + 8 + 8 + 8 + 2 + 1, /* Bytes that every event has. */
+    CHUNK_EVENTS_MAX = CHUNK_CAPACITY / EVENT_FIXED_SIZE + 1,
 };
 
 /* `key.id` is the revision of its first event. `key.sub` is how many chunks before it have
@@ -67,6 +69,10 @@ const struct chunk *history_first(const struct lease_state *l);
 /* Reads the event at `offset`, and moves `offset` past it. False: it is malformed. */
 __attribute__((warn_unused_result)) bool event_decode(struct bytes events, uint32_t *offset,
                                                       struct lease_event *ret_event);
+
+/* Returns the path of the event at `offset`, and moves `offset` past it.  Several times faster than
+ * event_decode(). */
+struct bytes event_skip(const struct chunk *chunk, uint32_t *offset);
 
 /* chunk_new() creates an empty chunk with room for `size` bytes. chunk_add() adds it to the
  * history; events from a row must be checked before. */

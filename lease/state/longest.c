@@ -87,8 +87,8 @@ static const struct claim *holder_of(const struct lock *lock)
     return lock->first->state == CLAIM_WAITS ? NULL : lock->first;
 }
 
-static void view_lock(const struct lease_state *l, const struct lock *lock,
-                      struct lease_lock *ret_lock)
+void longest_view_lock(const struct lease_state *l, const struct lock *lock,
+                       struct lease_lock *ret_lock)
 {
     const struct claim *holder = holder_of(lock);
     ret_lock->path_size = (uint16_t)node_path(lock->first->node, ret_lock->path);
@@ -125,7 +125,7 @@ uint32_t lease_longest(const struct lease_state *l, enum lease_longest which,
         const struct lock *lock = held ? HEAP_ELEMENT(link, const struct lock, by_holding)
                                        : HEAP_ELEMENT(link, const struct lock, by_waiting);
         if (may_read(reader, lock->first->node)) {
-            view_lock(l, lock, &ret_locks[count]);
+            longest_view_lock(l, lock, &ret_locks[count]);
             count++;
         }
     }

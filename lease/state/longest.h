@@ -28,6 +28,10 @@ void longest_remove_awaited(struct lease_state *l, struct lock *lock);
 
 void longest_release(struct lease_state *l); /* Both heaps. */
 
+/* The lock with its oldest holder and its first waiters. */
+void longest_view_lock(const struct lease_state *l, const struct lock *lock,
+                       struct lease_lock *ret_lock);
+
 /* L20  One heap has exactly the locks that are held, the other those with waiters. Returns the
  *      memory of both. */
 size_t longest_check(const struct lease_state *l, uint64_t held, uint64_t awaited);

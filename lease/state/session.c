@@ -139,6 +139,11 @@ struct session *session_find(const struct lease_state *l, uint64_t id)
     return link == NULL ? NULL : HASH_ELEMENT(link, struct session, by_id);
 }
 
+struct hash_link *const *session_bucket(const struct lease_state *l, uint64_t id)
+{
+    return &l->sessions.first[hash_of_id(id) & (l->sessions.buckets - 1)];
+}
+
 struct bytes lease_ended_label(const struct lease_state *l)
 {
     return bytes_of(l->ended_label, l->ended_label_size);

@@ -79,6 +79,9 @@ void session_encode(const struct session *session, struct writer *w);
 /* NULL: it has ended, or never existed. */
 struct session *session_find(const struct lease_state *l, uint64_t id);
 
+/* Where session_find() begins to look, for prefetching.  There must be a session. */
+struct hash_link *const *session_bucket(const struct lease_state *l, uint64_t id);
+
 static inline struct session *session_of(struct record *record)
 {
     assert(record->key.kind == RECORD_SESSION);

@@ -16,8 +16,8 @@
  *
  * group/ has all that only a cell of a group needs, and twophase/ its cross-cell transactions.
  *
- * query*.c read the state, and invariants*.c check it. loader/ fills an empty one from rows.
- * keeper.c has the master's deadlines, which are not part of the state.
+ * query*.c and browse.c read the state, and invariants*.c check it. loader/ fills an empty one from
+ * rows. keeper.c has the master's deadlines, which are not part of the state.
  */
 #ifndef LEASE_STATE_STATE_H
 #define LEASE_STATE_STATE_H
