@@ -31,6 +31,7 @@ enum {
     OPTION_LISTEN,
     OPTION_DATA_DIR,
     OPTION_HTTP,
+    OPTION_BROWSE,
     OPTION_HELP,
     OPTION_CHECK,
     OPTION_LEVEL,
@@ -60,6 +61,7 @@ struct arguments {
     const char *listen;
     const char *data_dir;
     const char *http;
+    bool browse;
 };
 
 const char *argp_program_version = "lockd " LOCKD_VERSION;
@@ -79,7 +81,9 @@ static const struct argp_option options[] = {
     {"dev", OPTION_DEV, NULL, 0, "a one-replica cell on loopback that initialises itself", 1},
     {"listen", OPTION_LISTEN, "HOST:PORT", 0, "with --dev: where clients connect", 1},
     {"data-dir", OPTION_DATA_DIR, "DIR", 0, "with --dev: the folder of the store", 1},
-    {"http", OPTION_HTTP, "HOST:PORT", 0, "with --dev: a page for browsers, and metrics", 1},
+    {"http", OPTION_HTTP, "HOST:PORT", 0, "with --dev: the web console, and metrics", 1},
+    {"browse", OPTION_BROWSE, NULL, 0,
+     "with --http: show files, history, locks and sessions to all visitors", 1},
     {"join", OPTION_JOIN, NULL, 0, "with init: for a cell that exists", 1},
     {"force", OPTION_FORCE, NULL, 0, "with recover: the majority is lost for good", 1},
     {"salvage", OPTION_SALVAGE, NULL, 0,
@@ -97,6 +101,9 @@ static void check_arguments(const struct argp_state *state, const struct argumen
                                    arguments->http != NULL)) {
         argp_error(state, "--listen, --data-dir and --http require --dev; a configuration has "
                           "fields for them");
+    } else if (arguments->browse && arguments->http == NULL) {
+        argp_error(state, "--browse requires --dev and --http; a configuration has \"browse\" in "
+                          "\"http\"");
     } else if (arguments->command != COMMAND_RUN && (arguments->dev || arguments->check)) {
         argp_error(state, "%s requires --config FILE; --dev initialises itself",
                    command_names[arguments->command]);
@@ -153,6 +160,9 @@ static error_t parse(int key, char *value, struct argp_state *state)
         return 0;
     case OPTION_HTTP:
         arguments->http = value;
+        return 0;
+    case OPTION_BROWSE:
+        arguments->browse = true;
         return 0;
     case OPTION_JOIN:
         arguments->join = true;
@@ -318,6 +328,9 @@ int main(int argc, char **argv)
     if (!read) {
         fprintf(stderr, "lockd: %s\n", error);
         return EXIT_USAGE;
+    }
+    if (arguments.browse) {
+        config.http.browse = CONFIG_BROWSE_ANYONE;
     }
     const int status = act(&arguments, &config);
     if (status != EXIT_OK) {

@@ -48,11 +48,20 @@ store_sources = files(
 store_lib = static_library('store', store_sources,
   include_directories: root, dependencies: [sqlite, threads], link_with: [lease_lib, paxos_lib])
 
-# The operator's page, as a function of what the replica reports.
+# The web console's overview, as a function of what the replica reports.
 page_lib = static_library('page',
+  'http/page/charts.c', 'http/page/frame.c',
   'http/page/html.c', 'http/page/locks.c', 'http/page/page.c', 'http/page/quotas.c',
   'http/page/replicas.c', 'http/page/reservations.c', 'http/page/style.c',
   include_directories: root, link_with: [health_lib, wire_lib])
+
+# Its other pages, as functions of the replicated state.
+views_lib = static_library('views',
+  'http/views/content.c', 'http/views/deadlocks.c', 'http/views/diff.c', 'http/views/files.c',
+  'http/views/group.c', 'http/views/history.c', 'http/views/lock.c', 'http/views/locks.c',
+  'http/views/parts.c', 'http/views/sessions.c', 'http/views/timeline.c', 'http/views/view.c',
+  include_directories: root, dependencies: jansson,
+  link_with: [deadlock_lib, page_lib, service_lib])
 
 # The shell around them: whatever touches a socket, a clock or the configuration.
 shell_lib = static_library('shell',
@@ -70,12 +79,14 @@ shell_lib = static_library('shell',
   'config/members.c', 'config/other_cells.c', 'config/tls.c',
   'gateway/gateway.c', 'gateway/group.c', 'gateway/limit.c', 'gateway/lock.c', 'gateway/member.c',
   'gateway/siphash.c', 'gateway/status.c', 'gateway/txn.c', 'gateway/watch.c',
-  'http/host.c', 'http/server.c', 'http/stand_in.c',
+  'http/exchange.c', 'http/host.c', 'http/server.c', 'http/stand_in.c', 'http/tunnel.c',
+  'loop/console/briefing.c', 'loop/console/cells.c', 'loop/console/console.c',
+  'loop/console/pages.c', 'loop/console/visitor.c',
   'loop/link_status.c',
   'loop/cells.c', 'loop/http.c', 'loop/identity.c', 'loop/limits.c', 'loop/log.c', 'loop/loop.c',
-  'loop/memory.c', 'loop/notify.c', 'loop/output.c', 'loop/page.c', 'loop/poll.c', 'loop/report.c',
+  'loop/memory.c', 'loop/notify.c', 'loop/output.c', 'loop/poll.c', 'loop/report.c',
   'loop/forward.c', 'loop/steward.c', 'loop/tls.c',
-  'metrics/meter.c', 'metrics/metrics.c', 'metrics/text.c',
+  'metrics/meter.c', 'metrics/metrics.c', 'metrics/text.c', 'metrics/trend.c',
   'os/certificates.c', 'os/channel.c', 'os/clock.c', 'os/handshake_thread.c', 'os/headroom.c',
   'os/large_pages.c', 'os/last_backup.c', 'os/listener.c', 'os/memory.c', 'os/notify.c',
   'os/polling.c', 'os/process.c', 'os/recent.c', 'os/resolve.c', 'os/signals.c', 'os/sockets.c',
@@ -83,7 +94,7 @@ shell_lib = static_library('shell',
   'peers/hello.c', 'peers/inbound.c', 'peers/peer.c', 'peers/peer_link.c',
   uring.found() ? 'os/uring.c' : 'os/uring_none.c',
   include_directories: root, dependencies: [argp, ev, jansson, microhttpd, threads, uring],
-  link_with: [page_lib, service_lib, store_lib, lease_lib, paxos_lib, wire_lib, clock_lib,
+  link_with: [views_lib, service_lib, store_lib, lease_lib, paxos_lib, wire_lib, clock_lib,
               resolve_lib, steward_lib, tls_lib, client_driver_lib, client_engine_lib])
 lockd_exe = executable('lockd', 'main.c', include_directories: root, link_with: shell_lib,
   install: true)

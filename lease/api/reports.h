@@ -129,6 +129,8 @@ struct wire_group_link {
     FIELD(NUMBER, master, "master_id", OPTIONAL, "The master's id, if known.") \
     FIELD(TEXT, master_address, "master", OPTIONAL, \
           "The master's address for clients, if known.") \
+    FIELD(TEXT, console, "console", OPTIONAL, \
+          "The URL of this replica's web console, if it lets visitors browse.") \
     FIELD(NUMBER, epoch, "epoch", REQUIRED, "The newest epoch that this replica knows.") \
     FIELD(NUMBER, revision, "revision", REQUIRED, "The revision of this replica's state.") \
     FIELD(NUMBER, age_ms, "age_ms", OPTIONAL, \

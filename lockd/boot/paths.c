@@ -50,6 +50,7 @@ bool paths_find(const struct config *config, unsigned uses,
         found = found || try_tls(&s, &config->listeners[i].tls);
     }
     found = found || try_tls(&s, &config->peer_tls) || try_tls(&s, &config->other_cells.tls) ||
+            try_tls(&s, &config->http.tls) ||
             try_path(&s, PATH_READ, "credential", config->other_cells.credential, "") ||
             try_path(&s, PATH_OUTPUT, "audit", config->audit.file, "") ||
             try_path(&s, PATH_FOLDER, "data_dir", config->data_dir, "");

@@ -11,6 +11,7 @@
 #include "libclient/driver/driver.h"
 #include "lockd/os/clock.h"
 #include "lockd/os/trace.h"
+#include "paxos/base/list.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -24,6 +25,13 @@ enum {
     CONNECT_MS = 500,
     /* The memory that liblockd needs for each queued message, in addition to the message itself. */
     CALL_BYTES = 2048,
+};
+
+/* A raw engine borrows what a request points at. */
+struct raw_question {
+    struct list at;
+    uint32_t tag;
+    char order[];
 };
 
 struct route {
@@ -45,6 +53,7 @@ struct route {
     struct driver driver;
     ev_io ready;
 
+    struct list raw_questions;
     size_t queued_bytes;
     bool unflushed;
     /* The time since which queued messages have been waiting without any acknowledgement from the
@@ -84,6 +93,10 @@ static void close_client(struct route *r)
     driver_free_memory(&r->driver);
     engine_free(r->engine);
     r->engine = NULL;
+    LIST_FOR_EACH(question, &r->raw_questions, struct raw_question, at) {
+        free(question);
+    }
+    list_init(&r->raw_questions);
     r->queued_bytes = 0;
     r->unflushed = false;
 }
@@ -127,16 +140,26 @@ static size_t queued_size(const struct route *r, uintptr_t tag)
     return CALL_BYTES + (r->reader.answered == NULL ? tag : 0);
 }
 
+/* Frees the question, and returns its tag. */
+static uintptr_t end_raw_question(struct raw_question *question)
+{
+    const uint32_t tag = question->tag;
+    list_remove(&question->at);
+    free(question);
+    return tag;
+}
+
 static void take_events(struct route *r, uint64_t now_ms)
 {
     bool admitted = true;
     for (struct engine_event event; admitted && engine_event(r->engine, &event);) {
-        const uintptr_t tag = (uintptr_t)event.context;
+        const uintptr_t tag =
+            r->reader.raw ? end_raw_question(event.context) : (uintptr_t)event.context;
         const struct lockd_answer *answer = event.answer;
         r->queued_bytes -= queued_size(r, tag);
         admitted = take_receipt(r, now_ms, answer);
         const bool refused = answer->rc == LOCKD_E_INVALID || !admitted;
-        if (r->reader.answered != NULL && (answer->rc == LOCKD_OK || refused)) {
+        if (r->reader.answered != NULL && (answer->rc == LOCKD_OK || refused || r->reader.raw)) {
             r->reader.answered(r->reader.context, r->cell, (uint32_t)tag,
                                bytes_of(answer->content, answer->content_size));
         }
@@ -169,7 +192,8 @@ static void open_client(struct route *r, uint64_t now_ms)
     const struct engine_config config = {.endpoints = r->endpoints,
                                          .only_cell = r->name,
                                          .connect_ms = CONNECT_MS,
-                                         .seed = now_ms};
+                                         .seed = now_ms,
+                                         .use = r->reader.raw ? ENGINE_RAW_MASTER : ENGINE_ORDINARY};
     if (r->obstacle != NULL) {
         fail(r, now_ms, ROUTE_LOCKED_OUT, "%s", r->obstacle);
         return;
@@ -212,6 +236,7 @@ struct route *route_new(struct ev_loop *ev, const struct group_cell *cell,
     if (r == NULL) {
         return NULL;
     }
+    list_init(&r->raw_questions);
     r->ev = ev;
     r->self = access->self;
     r->reader = reader;
@@ -253,6 +278,29 @@ bool route_fits(const struct route *r, const struct group_cell *cell,
 
 /* ------------------------------------------------------------------ messages */
 
+static enum lockd_rc call_engine(struct route *r, struct wire_request request, uintptr_t tag)
+{
+    if (!r->reader.raw) {
+        return engine_call(r->engine, driver_now_ms(), /* session= */ NULL, &request,
+                           ROUTE_MESSAGE_MS, /* done= */ NULL, (void *)tag);
+    }
+    struct raw_question *question = malloc(sizeof *question + request.content.size);
+    if (question == NULL) {
+        return LOCKD_E_NO_MEMORY;
+    }
+    question->tag = (uint32_t)tag;
+    list_push_back(&r->raw_questions, &question->at);
+    if (request.content.size > 0) {
+        request.content.data = memcpy(question->order, request.content.data, request.content.size);
+    }
+    const enum lockd_rc rc = engine_send(r->engine, driver_now_ms(), &request, ROUTE_MESSAGE_MS,
+                                         /* done= */ NULL, question);
+    if (rc != LOCKD_OK) {
+        (void)end_raw_question(question);
+    }
+    return rc;
+}
+
 static void call(struct route *r, uint64_t now_ms, const struct wire_request *request,
                  uintptr_t tag)
 {
@@ -264,9 +312,7 @@ static void call(struct route *r, uint64_t now_ms, const struct wire_request *re
         r->failed = true;
         return;
     }
-    if (r->queued_bytes + bytes > ROUTE_QUEUE_BYTES ||
-        engine_call(r->engine, driver_now_ms(), /* session= */ NULL, request, ROUTE_MESSAGE_MS,
-                    /* done= */ NULL, (void *)tag) != LOCKD_OK) {
+    if (r->queued_bytes + bytes > ROUTE_QUEUE_BYTES || call_engine(r, *request, tag) != LOCKD_OK) {
         trace_event(TRACE_WARN, "relay.dropped", trace_text("cell", r->name),
                     trace_number("queued_bytes", r->queued_bytes));
         return;
@@ -297,7 +343,7 @@ void route_ask(struct route *r, uint64_t now_ms, const struct route_question *qu
         request.name = (struct wire_text){.data = map, .size = sizeof map - 1};
         request.level = WIRE_STALE;
         request.max_age_ms = question->max_age_ms;
-    } else {
+    } else if (question->method != OP_CELL_STATUS) {
         request.has_content = true;
         request.content = (struct wire_text){.data = (const char *)question->order.data,
                                              .size = question->order.size};

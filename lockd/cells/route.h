@@ -8,7 +8,8 @@
  * sockets, TLS and name resolution.  The route adds a bound on the queue, and classifies failures.
  *
  * A route that has a `struct route_reader` carries no messages, but requests that have an answer:
- * reads of that cell's shard map, and the orders of the steward (lockd/steward/).
+ * reads of that cell's shard map, the orders of the steward (lockd/steward/), and the questions of
+ * the web console.
  */
 #ifndef LOCKD_CELLS_ROUTE_H
 #define LOCKD_CELLS_ROUTE_H
@@ -62,6 +63,9 @@ enum route_state {
 struct route_reader {
     void (*answered)(void *context, uint64_t cell, uint32_t tag, struct bytes content);
     void *context;
+    /* `content` is the whole line of the reply, which may be an error, or is empty as soon as no
+     * master can be reached.  Only such a reader may ask for OP_CELL_STATUS. */
+    bool raw;
 };
 
 struct route;
@@ -81,8 +85,8 @@ void route_send(struct route *r, uint64_t now_ms, struct bytes message);
 
 struct route_question {
     uint32_t tag;
-    /* OP_GROUP_ORDER or OP_GROUP_QUERY with an encoded `order`, or OP_NODE_GET to read the map at
-     * any replica whose state is at most `max_age_ms` old. */
+    /* OP_GROUP_ORDER or OP_GROUP_QUERY with an encoded `order`, OP_CELL_STATUS, or OP_NODE_GET to
+     * read the map at any replica whose state is at most `max_age_ms` old. */
     enum operation method;
     struct bytes order;
     uint32_t max_age_ms;

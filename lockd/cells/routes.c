@@ -145,7 +145,8 @@ void routes_free(struct routes *all)
 static struct target *add_target(struct routes *all, const struct group_cell *cell)
 {
     const struct route_access access = all->handler.access(all->handler.context);
-    const struct route_reader reader = {all->handler.answered, all->handler.context};
+    const struct route_reader reader = {all->handler.answered, all->handler.context,
+                                        all->handler.raw};
     struct route *route =
         all->count < TARGETS_MAX ? route_new(all->ev, cell, &access, reader) : NULL;
     if (route == NULL) {

@@ -38,6 +38,7 @@ struct routes_handler {
     void (*failed)(void *context, uint64_t cell, bool refused, const char *why);
     /* NULL for a set that carries messages.  Called only from the event loop's watchers. */
     void (*answered)(void *context, uint64_t cell, uint32_t tag, struct bytes content);
+    bool raw; /* See struct route_reader. */
     /* The events that the log shows when a route begins to fail, and when it works again.
      * NULL: the set logs nothing. */
     const char *failed_event, *works_event;

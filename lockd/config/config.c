@@ -245,7 +245,7 @@ bool config_parse(const char *path, const char *text, size_t size, struct config
                                    /* for_peers= */ true, &config.peer_tls);
     good = good && config_read_identities(&source, json_object_get(root, "identities"), &config);
     good = good && config_read_audit(&source, json_object_get(root, "audit"), &config.audit);
-    good = good && config_read_http(&source, json_object_get(root, "http"), &config.http);
+    good = good && config_read_http(&source, json_object_get(root, "http"), &config);
     good = good && config_read_listeners(&source, json_object_get(root, "listeners"), &config);
     good =
         good && config_read_other_cells(&source, json_object_get(root, "other_cells"), &config);
@@ -358,7 +358,7 @@ bool config_dev(const char *listen, const char *data_dir, const char *http,
     if (listen != NULL) {
         memcpy(config.listeners[0].listen, listen, strlen(listen) + 1);
     }
-    (void)config_read_http(/* source= */ NULL, /* value= */ NULL, &config.http);
+    (void)config_read_http(/* source= */ NULL, /* value= */ NULL, &config);
     if (http != NULL) {
         memcpy(config.http.listen, http, strlen(http) + 1);
     }

@@ -61,12 +61,17 @@ struct config_audit {
     uint32_t max_mib;           /* The file is renamed before it gets larger. */
 };
 
+/* Which visitors of the HTTP port get more than the overview. */
+enum config_browse { CONFIG_BROWSE_NOBODY, CONFIG_BROWSE_IDENTIFIED, CONFIG_BROWSE_ANYONE };
+
 /* The port for browsers and monitoring; lockd.conf(5) describes it. */
 struct config_http {
     char listen[ADDRESS_MAX];                  /* "": there is none. */
-    char principal[LEASE_PRINCIPAL_MAX + 1];   /* Pages show only what it may read. */
+    char principal[LEASE_PRINCIPAL_MAX + 1];   /* Of visitors without an identity; "": none. */
     char hosts[CONFIG_HOSTS_MAX][ADDRESS_MAX]; /* Further names of this machine. */
     uint32_t hosts_count;
+    struct config_tls tls;
+    enum config_browse browse;
 };
 
 /* A port for clients.  Those who don't identify themselves act as `principal`.  That can't be

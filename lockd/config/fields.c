@@ -241,7 +241,7 @@ static const struct field fields[] = {
      false},
     {"http", is_any, 0, 0, 0,
      "false, where browsers and monitoring connect: \"host:port\", or {\"listen\": "
-     "\"host:port\", \"principal\": ..., \"hosts\": [...]}",
+     "\"host:port\", \"tls\": ..., \"browse\": ..., \"principal\": ..., \"hosts\": [...]}",
      false},
     {"local_socket", read_text, INTO(local_socket), 0, CONFIG_SOCKET_MAX - 1,
      "the path of a socket for this machine's administrator, of up to 107 bytes, or \"\" for "

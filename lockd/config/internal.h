@@ -26,6 +26,7 @@ struct source {
     const char *text;
     size_t size;
     char *error; /* Of CONFIG_ERROR_MAX bytes. */
+    const char *parent; /* The field that contains the "tls" being read; NULL: the top level. */
 };
 
 struct field {
@@ -96,9 +97,9 @@ bool config_read_identities(const struct source *source, const json_t *map,
 bool config_read_audit(const struct source *source, const json_t *value,
                        struct config_audit *ret_audit);
 
-/* Reads the value of the field `http`.  NULL and false mean that there is no such port. */
-bool config_read_http(const struct source *source, const json_t *value,
-                      struct config_http *ret_http);
+/* Reads the value of the field `http`.  NULL and false mean that there is no such port.  Call
+ * it after the field `tls` is read. */
+bool config_read_http(const struct source *source, const json_t *value, struct config *config);
 
 /* Sets the default path of the local socket, which is in data_dir.  False: the path is too
  * long. */

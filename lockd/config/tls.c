@@ -22,25 +22,25 @@ static bool check(const struct source *source, const char *field, const struct c
                   bool for_peers)
 {
     if (tls->cert[0] == '\0' || tls->key[0] == '\0') {
-        return config_refuse(source, NULL, field,
+        return config_refuse(source, source->parent, field,
                              "\"%s\" must have \"cert\" and \"key\", the paths of this "
                              "replica's certificate and of its key",
                              field);
     }
     if (tls->ca[0] == '\0' && for_peers) {
-        return config_refuse(source, NULL, field,
+        return config_refuse(source, source->parent, field,
                              "\"%s\" must have \"ca\": without it, anyone could connect as a "
                              "replica",
                              field);
     }
     if (tls->ca[0] == '\0' && tls->crl[0] != '\0') {
-        return config_refuse(source, NULL, field,
+        return config_refuse(source, source->parent, field,
                              "\"crl\" in \"%s\" has no effect without \"ca\": then clients need "
                              "no certificate that could be revoked",
                              field);
     }
     if (tls->ca[0] == '\0' && tls->client_cert_optional) {
-        return config_refuse(source, NULL, field,
+        return config_refuse(source, source->parent, field,
                              "\"client_cert\" in \"%s\" has no effect without \"ca\": then no "
                              "client is asked for a certificate",
                              field);
@@ -54,7 +54,7 @@ static bool read_client_cert(const struct source *source, const json_t *value,
     const char *text = json_is_string(value) ? json_string_value(value) : "";
     tls->client_cert_optional = strcmp(text, "optional") == 0;
     return tls->client_cert_optional || strcmp(text, "required") == 0 ||
-           config_refuse(source, NULL, "tls",
+           config_refuse(source, source->parent, "tls",
                          "\"client_cert\" in \"tls\" must be \"required\" or \"optional\"");
 }
 
@@ -75,13 +75,13 @@ bool config_read_tls_paths(const struct source *source, const char *field, const
         char *into = path_of(tls, name);
         const char *text = config_text(path, 1, CONFIG_PATH_MAX - 1);
         if (into == NULL) {
-            return config_refuse(source, NULL, field,
+            return config_refuse(source, source->parent, field,
                                  "\"%s\" in \"%s\" is not a known field; the fields are \"cert\", "
                                  "\"key\", %s\"ca\" and \"crl\"",
                                  name, field, for_clients ? "\"client_cert\", " : "");
         }
         if (text == NULL) {
-            return config_refuse(source, NULL, field,
+            return config_refuse(source, source->parent, field,
                                  "\"%s\" in \"%s\" must be the path of a PEM file, of up to "
                                  "%d bytes",
                                  name, field, CONFIG_PATH_MAX - 1);
@@ -99,7 +99,7 @@ bool config_read_tls(const struct source *source, const char *field, const json_
         return true;
     }
     if (!json_is_object(value)) {
-        return config_refuse(source, NULL, field, "\"%s\" must be %s", field,
+        return config_refuse(source, source->parent, field, "\"%s\" must be %s", field,
                              config_field(for_peers ? "peer_tls" : "tls")->expected);
     }
     return config_read_tls_paths(source, field, value, ret_tls) &&

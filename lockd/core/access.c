@@ -13,6 +13,7 @@
 #include "lockd/core/access.h"
 
 #include "lockd/core/core.h"
+#include "lockd/core/operators.h"
 #include "lockd/core/read_levels.h"
 #include "lockd/core/reads.h"
 #include "lockd/core/twophase/twophase.h"
@@ -228,4 +229,25 @@ bool access_listed(struct service *s, uint32_t principal, struct bytes acl)
 {
     int64_t work_left = INT64_MAX;
     return access_try(s, principal, acl, &work_left) == ACCESS_LISTED;
+}
+
+/* ------------------------------------------------------------------- viewers */
+
+struct service_viewer service_viewer(struct service *s, struct bytes principal, bool identified)
+{
+    const struct service_request request = {.principal = principal, .identified = identified};
+    return (struct service_viewer){.s = s,
+                                   .principal = access_principal(s, principal),
+                                   .is_operator = is_operator(s, &request)};
+}
+
+static bool lists_viewer(void *context, struct bytes acl)
+{
+    const struct service_viewer *viewer = context;
+    return access_listed(viewer->s, viewer->principal, acl);
+}
+
+struct lease_reader service_reader(struct service_viewer *viewer)
+{
+    return (struct lease_reader){.context = viewer, .is_listed = lists_viewer};
 }

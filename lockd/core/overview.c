@@ -149,25 +149,19 @@ struct viewer {
     struct service *s;
     uint32_t principal;
     bool sees_all;
+    struct lease_reader reader;
     uint32_t limit;
     uint32_t claims_left; /* How many more claims may be checked for this client. */
 };
-
-static bool is_listed(void *context, struct bytes acl)
-{
-    const struct viewer *viewer = context;
-    return access_listed(viewer->s, viewer->principal, acl);
-}
 
 static bool add_session(void *context, uint64_t session, uint64_t left_ms)
 {
     struct viewer *viewer = context;
     struct overview *o = viewer->s->overview;
     const struct lease_state *state = viewer->s->state;
-    const struct lease_reader reader = {.context = viewer, .is_listed = is_listed};
     struct lease_session found;
     if ((viewer->sees_all ||
-         lease_session_shown(state, session, &reader, &viewer->claims_left)) &&
+         lease_session_shown(state, session, &viewer->reader, &viewer->claims_left)) &&
         lease_session_get(state, session, &found)) {
         o->sessions[o->answer.sessions_count++] = (struct wire_overview_session){
             .session = found.id,
@@ -284,9 +278,8 @@ list_locks(struct viewer *viewer, enum lease_longest order, uint32_t *ret_count)
 {
     struct service *s = viewer->s;
     struct overview *o = s->overview;
-    const struct lease_reader reader = {.context = viewer, .is_listed = is_listed};
     bool partial = false;
-    *ret_count = lease_longest(s->state, order, &reader, viewer->limit, o->found, &partial);
+    *ret_count = lease_longest(s->state, order, &viewer->reader, viewer->limit, o->found, &partial);
     o->answer.partial |= partial;
     struct wire_overview_lock *locks = keep_bytes(s, *ret_count * sizeof *locks);
     for (uint32_t i = 0; i < *ret_count; i++) {
@@ -312,14 +305,15 @@ static void list_quotas(struct service *s, const struct viewer *viewer, uint64_t
     o->answer.quotas_next = count == viewer->limit ? quota.key[0] : 0;
 }
 
-static const struct wire_overview *make_overview(struct service *s, uint64_t wall_ms,
-                                                 const struct service_request *request)
+static const struct wire_overview *make_overview(struct service_viewer client, uint64_t wall_ms,
+                                                 uint32_t limit, uint64_t quotas_after)
 {
-    const uint32_t limit = request->limit;
+    struct service *s = client.s;
     struct viewer viewer = {
         .s = s,
-        .principal = access_principal(s, request->principal),
-        .sees_all = is_operator(s, request),
+        .principal = client.principal,
+        .sees_all = client.is_operator,
+        .reader = service_reader(&client),
         .limit = limit == 0                  ? WIRE_OVERVIEW_DEFAULT
                  : limit > WIRE_OVERVIEW_MAX ? WIRE_OVERVIEW_MAX
                                              : limit,
@@ -331,16 +325,23 @@ static const struct wire_overview *make_overview(struct service *s, uint64_t wal
     answer->awaited = list_locks(&viewer, LEASE_LONGEST_AWAITED, &answer->awaited_count);
     list_sessions(s, &viewer);
     list_masters(s);
-    list_quotas(s, &viewer, request->page_cursor);
+    list_quotas(s, &viewer, quotas_after);
     list_reservations(s, &viewer);
     return answer;
 }
 
-const struct wire_overview *service_overview(struct service *s, uint64_t wall_ms,
-                                             struct bytes principal, uint32_t limit)
+const struct wire_overview *service_overview(struct service_viewer viewer, uint64_t wall_ms,
+                                             uint32_t limit)
 {
-    return make_overview(s, wall_ms,
-                         &(struct service_request){.principal = principal, .limit = limit});
+    return make_overview(viewer, wall_ms, limit, /* quotas_after= */ 0);
+}
+
+uint64_t service_lease_left_ms(const struct service *s, uint64_t now_ms, uint64_t session)
+{
+    struct lease_session found;
+    return s->epoch != 0 && lease_session_get(s->state, session, &found)
+               ? keeper_lease_left_ms(s->keeper, session, now_ms > s->now_ms ? now_ms : s->now_ms)
+               : WIRE_ANY;
 }
 
 bool overviews_answer(struct service *s)
@@ -352,14 +353,10 @@ bool overviews_answer(struct service *s)
     const struct asked asked = o->asked[0];
     o->asked_count--;
     memmove(o->asked, o->asked + 1, o->asked_count * sizeof *o->asked);
-    const struct service_request request = {
-        .principal = bytes_of(asked.principal, asked.principal_size),
-        .identified = asked.identified,
-        .limit = asked.limit,
-        .page_cursor = asked.quotas_after,
-    };
+    const struct service_viewer viewer =
+        service_viewer(s, bytes_of(asked.principal, asked.principal_size), asked.identified);
     reply_add(s, asked.client, asked.tag, OP_CELL_OVERVIEW, SERVICE_DONE)->overview =
-        make_overview(s, s->wall_ms, &request);
+        make_overview(viewer, s->wall_ms, asked.limit, asked.quotas_after);
     return o->asked_count == 0;
 }
 

@@ -765,10 +765,26 @@ void service_advance(struct service *s);
 void service_status(const struct service *s, uint64_t now_ms,
                     struct service_status *ret_status);
 
-/* What the principal may see, with at most `limit` elements in each list; 0: the default.  Call
- * it between service_advance() and the next turn.  Borrowed until the next event or call. */
-const struct wire_overview *service_overview(struct service *s, uint64_t wall_ms,
-                                             struct bytes principal, uint32_t limit);
+/* A visitor of the web console.  Valid until the next event or service_viewer(). */
+struct service_viewer {
+    struct service *s;
+    uint32_t principal;
+    bool is_operator;
+};
+
+/* Call these between service_advance() and the next turn.  `identified`: as in a request. */
+struct service_viewer service_viewer(struct service *s, struct bytes principal, bool identified);
+struct lease_reader service_reader(struct service_viewer *viewer); /* Borrows the viewer. */
+
+/* What the viewer may see, with at most `limit` elements in each list; 0: the default.  Borrowed
+ * until the next event or call. */
+const struct wire_overview *service_overview(struct service_viewer viewer, uint64_t wall_ms,
+                                             uint32_t limit);
+
+/* What is left of a session's lease; WIRE_ANY: not known, because this replica isn't the master, or
+ * the session has ended. */
+uint64_t service_lease_left_ms(const struct service *s, uint64_t now_ms, uint64_t session);
+
 const struct lease_state *service_state(const struct service *s);
 const struct paxos *service_paxos(const struct service *s);
 const char *service_outcome_text(enum service_outcome outcome);

@@ -16,6 +16,7 @@ enum { GATEWAY_WARNINGS_MAX = 20 };
 struct gateway_config {
     const char *cell;
     paxos_id self;
+    const char *console; /* See struct wire_status; NULL or "": none. */
 
     /* The address at which clients with this principal reach a replica.  `principal` NULL: the
      * replica's first port.  Returns NULL or "" if the address is unknown. */

@@ -123,6 +123,7 @@ void gateway_put_status(struct gateway *g, const struct service_status *status,
     r->role = gateway_text(role_name(paxos->role));
     r->master_address =
         paxos->master == 0 ? gateway_text(NULL) : address_of(g, paxos->master, principal);
+    r->console = gateway_text(g->config.console);
     r->digest = gateway_text(may_see_digest(status, principal) ? g->digest : "");
     r->backup_ms_ago =
         g->config.backup_ms_ago != NULL ? g->config.backup_ms_ago(g->config.context) : 0;

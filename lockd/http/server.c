@@ -1,145 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server.c -- see server.h.
+ * server.c -- the connections of the HTTP port; see server.h.  exchange.c has their requests and
+ * replies.
  */
-#include "lockd/http/server.h"
+#include "lockd/http/internal.h"
 
-#include "lockd/http/host.h"
-#include "lockd/http/page/page.h"
-#include "lockd/os/listener.h"
+#include "lockd/os/clock.h"
+#include "lockd/os/trace.h"
 
 #include <assert.h>
-#include <microhttpd.h>
-#include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
-struct http {
-    struct ev_loop *loop;
-    const struct config *config;
-    struct http_handler handler;
-    struct listener *listener;
-    struct MHD_Daemon *daemon;
-    ev_io ready;     /* The daemon's epoll descriptor. */
-    ev_timer expiry; /* Of idle connections. */
-    char machine[ADDRESS_MAX];
-    int open[2 * HTTP_CONNECTIONS_MAX]; /* The descriptors of connections, the oldest first. */
-    unsigned open_count, open_max;
-};
-
-/* ------------------------------------------------------------------ replies */
-
-/* Pages show what users have named, and need nothing from elsewhere. */
-static const char *const headers[][2] = {
-    {"Cache-Control", "no-store"},
-    {"Content-Security-Policy", PAGE_POLICY},
-    {"Referrer-Policy", "no-referrer"},
-    {"X-Content-Type-Options", "nosniff"},
-};
-
-/* Takes the body. */
-static enum MHD_Result reply(struct MHD_Connection *connection, struct http_answer *answer)
-{
-    if (answer->body.failed) {
-        wire_buffer_free(&answer->body);
-        return MHD_NO; /* The connection ends. */
-    }
-    struct MHD_Response *response = MHD_create_response_from_buffer(
-        answer->body.size, answer->body.data, MHD_RESPMEM_MUST_FREE);
-    if (response == NULL) {
-        wire_buffer_free(&answer->body);
-        return MHD_NO;
-    }
-    for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++) {
-        (void)MHD_add_response_header(response, headers[i][0], headers[i][1]);
-    }
-    (void)MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, answer->type);
-    if (answer->status == MHD_HTTP_METHOD_NOT_ALLOWED) {
-        (void)MHD_add_response_header(response, MHD_HTTP_HEADER_ALLOW, "GET, HEAD");
-    }
-    const enum MHD_Result rc = MHD_queue_response(connection, answer->status, response);
-    MHD_destroy_response(response);
-    return rc;
-}
-
-static enum MHD_Result refuse(struct MHD_Connection *connection, unsigned status,
-                              const char *reason)
-{
-    struct http_answer answer = {.status = status, .type = "text/plain; charset=utf-8"};
-    wire_append(&answer.body, reason, strlen(reason));
-    return reply(connection, &answer);
-}
-
-/* ----------------------------------------------------------------- requests */
-
-static const char *header_of(struct MHD_Connection *connection, const char *name)
-{
-    return MHD_lookup_connection_value(connection, MHD_HEADER_KIND, name);
-}
-
-static bool has_query(struct MHD_Connection *connection, const char *word)
-{
-    return MHD_lookup_connection_value_n(connection, MHD_GET_ARGUMENT_KIND, word, strlen(word),
-                                         NULL, NULL) == MHD_YES;
-}
-
-static bool is_from_here(struct MHD_Connection *connection)
-{
-    const struct sockaddr *from =
-        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
-    struct address address = {0};
-    memcpy(&address.storage, from,
-           from->sa_family == AF_INET6 ? sizeof(struct sockaddr_in6)
-                                       : sizeof(struct sockaddr_in));
-    return address_is_loopback(&address);
-}
-
-static enum MHD_Result on_request(void *context, struct MHD_Connection *connection,
-                                  const char *path, const char *method, const char *version,
-                                  const char *data, size_t *data_size, void **seen)
-{
-    static const char marks_seen;
-    const struct http *h = context;
-    struct http_answer answer = {.status = MHD_HTTP_OK, .type = "text/plain; charset=utf-8"};
-    (void)version;
-    (void)data;
-    const bool reads =
-        strcmp(method, MHD_HTTP_METHOD_GET) == 0 || strcmp(method, MHD_HTTP_METHOD_HEAD) == 0;
-    if (*seen == NULL && reads) { /* The first call comes before the request is complete. */
-        *seen = (void *)&marks_seen;
-        return MHD_YES;
-    }
-    *data_size = 0;
-    if (!reads) {
-        return refuse(connection, MHD_HTTP_METHOD_NOT_ALLOWED,
-                      "this port is read-only: use GET\n");
-    }
-    if (!http_host_allowed(h->config, h->machine,
-                           header_of(connection, MHD_HTTP_HEADER_HOST))) {
-        return refuse(connection, MHD_HTTP_MISDIRECTED_REQUEST,
-                      "this replica doesn't recognise the host name in the address: use its IP "
-                      "address, or add the name to \"hosts\" of \"http\" in its configuration; see "
-                      "lockd.conf(5)\n");
-    }
-    const struct http_request request = {
-        .path = path,
-        .verbose = has_query(connection, "verbose"),
-        .still = has_query(connection, PAGE_STILL_QUERY),
-        .from_here = is_from_here(connection),
-        .accept = header_of(connection, MHD_HTTP_HEADER_ACCEPT),
-    };
-    h->handler.answer(h->handler.context, &request, &answer);
-    return reply(connection, &answer);
-}
+enum { TUNNEL_DESCRIPTORS = 3 };
 
 /* --------------------------------------------------------------------- loop */
 
-/* Serves what is ready, and wakes the loop when the next connection has been idle for too
- * long. */
-static void run(struct http *h)
+void http_run(struct http *h)
 {
     MHD_UNSIGNED_LONG_LONG wait_ms = 0;
     (void)MHD_run(h->daemon);
@@ -154,60 +33,145 @@ static void on_ready(struct ev_loop *loop, ev_io *io, int events)
 {
     (void)loop;
     (void)events;
-    run(io->data);
+    http_run(io->data);
 }
 
 static void on_expiry(struct ev_loop *loop, ev_timer *timer, int events)
 {
     (void)loop;
     (void)events;
-    run(timer->data);
+    http_run(timer->data);
+}
+
+/* -------------------------------------------------------------- connections */
+
+static void leave_list(struct http_connection *c)
+{
+    if (list_linked(&c->at)) {
+        list_remove(&c->at);
+        c->http->open_count--;
+    }
+}
+
+static void free_connection(struct http_connection *c)
+{
+    leave_list(c);
+    exchange_free(c);
+    free(c);
+}
+
+/* libmicrohttpd finds the end of the connection in its next run, and closes it. */
+static void drop(struct http_connection *c)
+{
+    tunnel_free(c->tunnel);
+    c->tunnel = NULL;
+    if (c->served == NULL) {
+        free_connection(c);
+        return;
+    }
+    leave_list(c);
+    (void)shutdown(c->fd, SHUT_RDWR);
+    exchange_abandon(c);
 }
 
 static void on_connection(void *context, struct MHD_Connection *connection, void **own,
                           enum MHD_ConnectionNotificationCode code)
 {
     struct http *h = context;
-    const int fd =
-        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
-    (void)own;
     if (code == MHD_CONNECTION_NOTIFY_STARTED) {
-        assert(h->open_count < sizeof h->open / sizeof h->open[0]);
-        h->open[h->open_count++] = fd;
+        assert(h->adding != NULL);
+        h->adding->served = connection;
+        *own = h->adding;
         return;
     }
-    unsigned at = 0;
-    while (h->open[at] != fd) {
-        at++;
-        assert(at < h->open_count);
+    struct http_connection *c = *own;
+    c->served = NULL;
+    if (c->tunnel != NULL) {
+        tunnel_linger(c->tunnel);
+    } else if (c != h->adding) {
+        free_connection(c);
     }
-    h->open_count--;
-    memmove(&h->open[at], &h->open[at + 1], (h->open_count - at) * sizeof h->open[0]);
+}
+
+static void on_tunnel_ended(void *owner, const char *failure)
+{
+    struct http_connection *c = owner;
+    struct http *h = c->http;
+    if (failure != NULL) {
+        char from[ADDRESS_MAX];
+        address_format(&c->request.from, from);
+        const bool logged =
+            recent_was_logged(&h->refused, clock_boottime_ms(), /* who= */ "", failure);
+        trace_event(logged ? TRACE_DEBUG : TRACE_WARN, "visitor.refused", trace_text("from", from),
+                    trace_text("reason", failure));
+    }
+    drop(c);
+    http_run(h);
+}
+
+static struct tls_context *share_certificates(struct http *first)
+{
+    pthread_mutex_lock(&first->certificates_lock);
+    struct tls_context *certificates = tls_context_share(first->certificates);
+    pthread_mutex_unlock(&first->certificates_lock);
+    return certificates;
+}
+
+/* Sets `c->fd`.  On failure it closes `fd`, and returns false. */
+static bool attach(struct http_connection *c, int fd)
+{
+    struct http *h = c->http;
+    c->fd = fd;
+    if (h->handshakes == NULL) {
+        return true;
+    }
+    const struct tunnel_config config = {.loop = h->loop,
+                                         .handshakes = h->handshakes,
+                                         .certificates = share_certificates(h->first),
+                                         .ended = on_tunnel_ended,
+                                         .owner = c};
+    c->tunnel = tunnel_new(&config, fd, &c->fd);
+    return c->tunnel != NULL;
 }
 
 static void on_accepted(void *context, int fd, const struct address *from)
 {
     struct http *h = context;
     if (h->open_count >= h->open_max) {
-        (void)shutdown(h->open[0], SHUT_RDWR);
-        run(h); /* It finds the end of the connection, and closes it. */
+        drop(LIST_FRONT(&h->open, struct http_connection, at));
+        http_run(h);
     }
-    /* It closes the descriptor if it can't take the connection. */
-    (void)MHD_add_connection(h->daemon, fd, (const struct sockaddr *)&from->storage,
-                             from->size);
-    run(h);
+    struct http_connection *c = calloc(1, sizeof *c);
+    if (c == NULL) {
+        close(fd);
+        return;
+    }
+    c->http = h;
+    c->request.from = *from;
+    list_push_back(&h->open, &c->at);
+    h->open_count++;
+    h->adding = c;
+    /* libmicrohttpd closes the descriptor if it can't take the connection. */
+    const bool added = attach(c, fd) && MHD_add_connection(h->daemon, c->fd,
+                                                           (const struct sockaddr *)&from->storage,
+                                                           from->size) == MHD_YES;
+    h->adding = NULL;
+    if (!added) {
+        drop(c);
+    }
+    http_run(h);
 }
 
 /* --------------------------------------------------------------------- life */
 
-static unsigned connections_max(void)
+static unsigned connections_max(bool has_tls)
 {
+    const unsigned share = HTTP_CONNECTIONS_PART * (has_tls ? TUNNEL_DESCRIPTORS : 1);
     struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 ||
-        limit.rlim_cur / HTTP_CONNECTIONS_PART >= HTTP_CONNECTIONS_MAX) {
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur / share >= HTTP_CONNECTIONS_MAX) {
         return HTTP_CONNECTIONS_MAX;
     }
-    const unsigned part = (unsigned)limit.rlim_cur / HTTP_CONNECTIONS_PART;
+    const unsigned part = (unsigned)limit.rlim_cur / share;
     return part < HTTP_CONNECTIONS_MIN ? HTTP_CONNECTIONS_MIN : part;
 }
 
@@ -215,9 +179,10 @@ static bool open_daemon(struct http *h)
 {
     const union MHD_DaemonInfo *info = NULL;
     h->daemon = MHD_start_daemon(
-        MHD_USE_EPOLL | MHD_USE_NO_LISTEN_SOCKET, /* port= */ 0, NULL, NULL, on_request, h,
-        MHD_OPTION_CONNECTION_LIMIT, (unsigned)(2 * HTTP_CONNECTIONS_MAX),
-        MHD_OPTION_NOTIFY_CONNECTION, on_connection, h, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
+        MHD_USE_EPOLL | MHD_USE_NO_LISTEN_SOCKET | MHD_ALLOW_SUSPEND_RESUME, /* port= */ 0, NULL,
+        NULL, exchange_on_request, h, MHD_OPTION_CONNECTION_LIMIT,
+        (unsigned)(2 * HTTP_CONNECTIONS_MAX), MHD_OPTION_NOTIFY_CONNECTION, on_connection, h,
+        MHD_OPTION_URI_LOG_CALLBACK, exchange_on_target, h, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
         (size_t)HTTP_REQUEST_MAX, MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)HTTP_IDLE_S,
         MHD_OPTION_END);
     if (h->daemon != NULL) {
@@ -230,7 +195,7 @@ static bool open_daemon(struct http *h)
     return true;
 }
 
-/* The caller adds the listener. */
+/* The caller adds the listener and the certificates. */
 static struct http *http_new(struct ev_loop *loop, const struct config *config,
                              const struct http_handler *handler, unsigned open_max)
 {
@@ -238,10 +203,17 @@ static struct http *http_new(struct ev_loop *loop, const struct config *config,
     if (h == NULL) {
         return NULL;
     }
-    *h = (struct http){.loop = loop, .config = config, .handler = *handler, .open_max = open_max};
+    *h = (struct http){.loop = loop,
+                       .config = config,
+                       .handler = *handler,
+                       .open_max = open_max,
+                       .first = h,
+                       .certificates_lock = PTHREAD_MUTEX_INITIALIZER,
+                       .handshakes = config->http.tls.on ? tunnel_handshakes_new(loop) : NULL};
+    list_init(&h->open);
     (void)gethostname(h->machine, sizeof h->machine - 1);
     ev_timer_init(&h->expiry, on_expiry, 0.0, 0.0);
-    if (!open_daemon(h)) {
+    if ((config->http.tls.on && h->handshakes == NULL) || !open_daemon(h)) {
         http_close(h);
         return NULL;
     }
@@ -250,13 +222,16 @@ static struct http *http_new(struct ev_loop *loop, const struct config *config,
 }
 
 struct http *http_open(struct ev_loop *loop, const struct config *config,
-                       const struct http_handler *handler, char ret_error[CONFIG_ERROR_MAX])
+                       struct tls_context *certificates, const struct http_handler *handler,
+                       char ret_error[CONFIG_ERROR_MAX])
 {
-    struct http *h = http_new(loop, config, handler, connections_max());
+    assert(config->http.tls.on == (certificates != NULL));
+    struct http *h = http_new(loop, config, handler, connections_max(config->http.tls.on));
     if (h == NULL) {
         snprintf(ret_error, CONFIG_ERROR_MAX, "the HTTP server can't be started");
         return NULL;
     }
+    h->certificates = certificates == NULL ? NULL : tls_context_share(certificates);
     h->listener = listener_open(loop, config->http.listen, on_accepted, h, ret_error);
     if (h->listener == NULL) {
         http_close(h);
@@ -265,19 +240,29 @@ struct http *http_open(struct ev_loop *loop, const struct config *config,
     return h;
 }
 
-struct http *http_share(struct ev_loop *loop, const struct http *first,
+struct http *http_share(struct ev_loop *loop, struct http *first,
                         const struct http_handler *handler)
 {
     struct http *h = http_new(loop, first->config, handler, HTTP_CONNECTIONS_MIN);
     if (h == NULL) {
         return NULL;
     }
+    h->first = first;
     h->listener = listener_share(loop, first->listener, on_accepted, h);
     if (h->listener == NULL) {
         http_close(h);
         return NULL;
     }
     return h;
+}
+
+void http_set_certificates(struct http *h, struct tls_context *certificates)
+{
+    struct tls_context *before = h->certificates;
+    pthread_mutex_lock(&h->certificates_lock);
+    h->certificates = tls_context_share(certificates);
+    pthread_mutex_unlock(&h->certificates_lock);
+    tls_context_release(before);
 }
 
 static bool stands_by(const void *context)
@@ -303,11 +288,17 @@ void http_close(struct http *h)
     if (h == NULL) {
         return;
     }
+    LIST_FOR_EACH(c, &h->open, struct http_connection, at) {
+        drop(c);
+    }
     ev_timer_stop(h->loop, &h->expiry);
     if (h->daemon != NULL) {
+        (void)MHD_run(h->daemon); /* It can't stop while a connection is suspended. */
         ev_io_stop(h->loop, &h->ready);
         MHD_stop_daemon(h->daemon);
     }
     listener_close(h->listener);
+    handshake_thread_free(h->handshakes);
+    tls_context_release(h->certificates);
     free(h);
 }

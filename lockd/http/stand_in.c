@@ -72,7 +72,7 @@ static void free_parts(struct stand_in *s)
     free(s);
 }
 
-struct stand_in *stand_in_new(struct ev_loop *loop, const struct http *http,
+struct stand_in *stand_in_new(struct ev_loop *loop, struct http *http,
                               http_answer_request *answer)
 {
     struct stand_in *s = calloc(1, sizeof *s);

@@ -21,7 +21,7 @@ struct stand_in;
 
 /* `loop` serves `http`.  `answer` runs in the other thread, and must ignore its context.  NULL: out
  * of memory, descriptors or threads. */
-struct stand_in *stand_in_new(struct ev_loop *loop, const struct http *http,
+struct stand_in *stand_in_new(struct ev_loop *loop, struct http *http,
                               http_answer_request *answer);
 void stand_in_free(struct stand_in *s); /* Takes NULL. */
 

@@ -2,7 +2,7 @@
  *
  * http.c -- what the HTTP port answers.
  *
- *     /         a page for the operator
+ *     /         the web console, with further pages; see console/internal.h
  *     /metrics  for Prometheus and others
  *     /livez    does this process turn?  A replica that is cut off is alive.
  *     /readyz   can it serve?
@@ -10,7 +10,6 @@
  */
 #include "lockd/loop/internal.h"
 
-#include "lockd/http/page/page.h"
 #include "lockd/metrics/metrics.h"
 #include "lockd/metrics/text.h"
 #include "lockd/os/clock.h"
@@ -33,6 +32,11 @@ struct probe_check {
     bool passed;
     const char *trouble;
 };
+
+static bool is_verbose(const struct http_request *request)
+{
+    return http_argument(request, "verbose") != NULL;
+}
 
 /* The status code tells the outcome.  The text is for people. */
 static void answer_checks(const struct probe_check *checks, size_t count, bool verbose,
@@ -115,6 +119,7 @@ static void put_metrics(const struct loop *l, bool openmetrics, struct wire_buff
         .port_certificates = l->files->ports,
         .peer_certificates = l->files->peers,
         .cell_certificates = l->files->other_cells,
+        .http_certificates = l->files->http,
     };
     while (loop_warning(l, sources.warnings_count) != NULL) {
         sources.warnings_count++;
@@ -126,20 +131,18 @@ static void on_http(void *context, const struct http_request *request,
                     struct http_answer *answer)
 {
     struct loop *l = context;
-    if (strcmp(request->path, "/") == 0) {
-        answer->type = PAGE_TYPE;
-        loop_put_page(l, request, &answer->body);
-    } else if (strcmp(request->path, "/metrics") == 0) {
+    const bool verbose = is_verbose(request);
+    if (strcmp(request->path, "/metrics") == 0) {
         const bool openmetrics = metrics_wants_openmetrics(request->accept);
         answer->type = metrics_content_type(openmetrics);
         put_metrics(l, openmetrics, &answer->body);
     } else if (strcmp(request->path, "/livez") == 0) {
-        answer_alive(request->verbose, answer);
+        answer_alive(verbose, answer);
     } else if (strcmp(request->path, "/readyz") == 0) {
-        answer_ready(l, request->verbose, answer);
+        answer_ready(l, verbose, answer);
     } else if (strcmp(request->path, "/masterz") == 0) {
-        answer_master(l, request->verbose, answer);
-    } else {
+        answer_master(l, verbose, answer);
+    } else if (!loop_console_take(l, request, answer)) {
         answer->status = 404;
         wire_printf(&answer->body, "the pages are /, /metrics, /livez, /readyz and /masterz\n");
     }
@@ -153,7 +156,7 @@ static void on_http_while_stalled(void *context, const struct http_request *requ
     const struct probe_check checks[] = {
         {"loop", strcmp(request->path, "/livez") == 0,
          "this replica is busy moving a large directory; try again later"}};
-    answer_checks(checks, 1, request->verbose, answer);
+    answer_checks(checks, 1, is_verbose(request), answer);
 }
 
 void loop_http_expect_stall(struct loop *l)
@@ -168,11 +171,16 @@ void loop_http_expect_stall(struct loop *l)
 
 bool loop_open_http(struct loop *l, char ret_error[CONFIG_ERROR_MAX])
 {
-    const struct http_handler handler = {.answer = on_http, .context = l};
+    const struct http_handler handler = {
+        .answer = on_http, .abandon = loop_console_abandon, .context = l};
     if (l->config->http.listen[0] == '\0') {
         return true;
     }
-    l->http = http_open(l->ev, l->config, &handler, ret_error);
-    loop_announce_http(l);
+    struct tls_context *certificates =
+        l->files->http != NULL ? tls_source_context(l->files->http) : NULL;
+    l->http = http_open(l->ev, l->config, certificates, &handler, ret_error);
+    if (l->http != NULL) {
+        loop_announce_http(l);
+    }
     return l->http != NULL;
 }

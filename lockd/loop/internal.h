@@ -14,7 +14,7 @@
  *     forward.c   forwarded clients
  *     cells.c     messages to and from the other cells of a group
  *     http.c      what the HTTP port answers
- *     page.c      the operator's page
+ *     console/    the web console
  *     notify.c    reports to the service manager
  */
 #ifndef LOCKD_LOOP_INTERNAL_H
@@ -52,6 +52,7 @@ enum {
     LOOP_WARNINGS_MAX = GATEWAY_WARNINGS_MAX,
     LOOP_WARNING_MAX = 512,
     LOOP_NOTIFIED_MAX = 256,
+    LOOP_URL_MAX = sizeof "https:///" + ADDRESS_MAX,
     LOOP_POLL_BYTES = 1024, /* The largest entry for whose write the loop polls. */
 };
 
@@ -64,6 +65,8 @@ struct loop {
     struct clients *clients;
     struct peers *peers;
     struct http *http;                           /* NULL: there is no HTTP port. */
+    struct console *console;                     /* Also without one: followers may ask. */
+    char console_url[LOOP_URL_MAX];              /* See `console` in cell.status. */
     struct stand_in *stand_in;                   /* NULL: no stall was expected yet. */
     struct audit *audit;                         /* NULL: requests aren't logged. */
     struct port ports[CONFIG_LISTENERS_MAX + 1]; /* The local socket comes last. */
@@ -252,9 +255,18 @@ bool loop_open_http(struct loop *l, char ret_error[CONFIG_ERROR_MAX]);
 /* Keeps /livez succeeding during the work that follows. */
 void loop_http_expect_stall(struct loop *l);
 
-void loop_put_page(struct loop *l, const struct http_request *request, struct wire_buffer *out);
+bool loop_open_console(struct loop *l);  /* False: out of memory. */
+void loop_close_console(struct loop *l); /* After the HTTP port. */
 
-/* Tells the other replicas where the page is. */
+/* Takes a request of the HTTP port, and answers it later.  False: the console has no such page. */
+bool loop_console_take(struct loop *l, const struct http_request *request,
+                       struct http_answer *answer);
+
+/* The callbacks `abandon` of struct http_handler and `side_message` of struct peers_handler. */
+void loop_console_abandon(void *job);
+void loop_on_side_message(void *context, paxos_id from, struct bytes message);
+
+/* Tells the other replicas and cells where the console is. */
 void loop_announce_http(struct loop *l);
 
 /* Reports to the service manager that has started this process, if there is one: at intervals

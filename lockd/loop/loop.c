@@ -460,6 +460,7 @@ static bool open_clients(struct loop *l, char ret_error[CONFIG_ERROR_MAX])
                                           .context = l};
     const struct gateway_config gateway = {.cell = l->config->cell,
                                            .self = l->config->replica,
+                                           .console = l->console_url,
                                            .client_address = client_address,
                                            .warning = warning,
                                            .backup_ms_ago = backup_ms_ago,
@@ -470,7 +471,7 @@ static bool open_clients(struct loop *l, char ret_error[CONFIG_ERROR_MAX])
     l->gateway = gateway_new(&gateway);
     l->clients = clients_new(l->ev, l->config, &handler);
     if (l->gateway == NULL || l->clients == NULL || l->last_backup == NULL ||
-        !loop_open_limits(l)) {
+        !loop_open_limits(l) || !loop_open_console(l)) {
         snprintf(ret_error, CONFIG_ERROR_MAX, "can't serve clients: %s", strerror(errno));
         return false;
     }
@@ -496,6 +497,7 @@ static bool open_peers(struct loop *l, const struct booted *booted,
                        char ret_error[CONFIG_ERROR_MAX])
 {
     const struct peers_handler handler = {.message = on_peer_message,
+                                          .side_message = loop_on_side_message,
                                           .gone = on_peer_gone,
                                           .certificates = peer_certificates,
                                           .link = loop_on_link,
@@ -600,6 +602,7 @@ static bool close_loop(struct loop *l)
     service_warn_of_stalls(l->service, /* warn= */ NULL, /* context= */ NULL);
     stand_in_free(l->stand_in);
     http_close(l->http);
+    loop_close_console(l);
     clients_free(l->clients);
     audit_all_disconnected(l->audit);
     peers_free(l->peers);

@@ -32,8 +32,9 @@ enum loop_outcome {
 /* What stays open after LOOP_RESTART.  A replica that runs outlasts files that can't be used,
  * so it must not depend on opening them again.  A member is NULL if it isn't configured. */
 struct loop_files {
-    struct tls_source *ports[CONFIG_LISTENERS_MAX], *peers, *other_cells;
+    struct tls_source *ports[CONFIG_LISTENERS_MAX], *peers, *other_cells, *http;
     struct certificates_load *port_loads[CONFIG_LISTENERS_MAX], *peers_load, *other_cells_load;
+    struct certificates_load *http_load;
     struct audit *audit;
 };
 

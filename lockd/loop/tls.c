@@ -113,6 +113,7 @@ static void update_warnings(struct loop *l)
     }
     add_peers(list, l);
     add_certificates(list, l->files->other_cells, /* address= */ NULL, "other cells");
+    add_certificates(list, l->files->http, l->config->http.listen, "browsers");
     for (uint32_t i = 0; i < list->count; i++) {
         if (l->warnings == NULL || !is_listed(l->warnings, list->text[i])) {
             trace_event(TRACE_WARN, "tls.warning", trace_text("warning", list->text[i]));
@@ -235,6 +236,9 @@ static void update_all(struct loop *l, bool now)
         }
     }
     update(l->files->other_cells, &l->files->other_cells_load, "other cells", now);
+    if (update(l->files->http, &l->files->http_load, "browsers", now)) {
+        http_set_certificates(l->http, tls_source_context(l->files->http));
+    }
     if (!l->stopping) {
         update_warnings(l);
     }
@@ -308,6 +312,17 @@ static bool open_for_cells(const struct config *config, struct loop_files *files
     return !cells->tls.on || files->other_cells != NULL;
 }
 
+/* Browsers may use any of the machine's names, so the certificate's hosts aren't judged. */
+static bool open_for_http(const struct config *config, struct loop_files *files,
+                          char ret_error[CONFIG_ERROR_MAX])
+{
+    static const struct tls_needs needs = {.as_server = true};
+    const struct config_tls *tls = &config->http.tls;
+    files->http =
+        tls->on ? certificates_open(tls, &needs, config->data_dir, "tls-http.pem", ret_error) : NULL;
+    return !tls->on || files->http != NULL;
+}
+
 bool loop_open_certificates(const struct config *config, struct loop_files *files,
                             char ret_error[CONFIG_ERROR_MAX])
 {
@@ -318,7 +333,7 @@ bool loop_open_certificates(const struct config *config, struct loop_files *file
             return false;
         }
     }
-    if (!open_for_cells(config, files, ret_error)) {
+    if (!open_for_cells(config, files, ret_error) || !open_for_http(config, files, ret_error)) {
         return false;
     }
     if (config->peer_tls.on) {
@@ -342,6 +357,7 @@ void loop_watch_certificates(struct loop *l)
     }
     remember(l->files->peers);
     remember(l->files->other_cells);
+    remember(l->files->http);
     update_needs(l);
     update_warnings(l);
 }
@@ -353,6 +369,7 @@ void loop_close_files(struct loop_files *files)
     }
     certificates_close(files->peers, files->peers_load);
     certificates_close(files->other_cells, files->other_cells_load);
+    certificates_close(files->http, files->http_load);
     audit_free(files->audit);
 }
 
@@ -364,6 +381,7 @@ static void print_warnings(const struct config *config, const struct loop_files 
     }
     add_certificates(&list, files->peers, config->listen_peer, "replicas");
     add_certificates(&list, files->other_cells, /* address= */ NULL, "other cells");
+    add_certificates(&list, files->http, config->http.listen, "browsers");
     for (uint32_t i = 0; i < list.count; i++) {
         fprintf(stderr, "lockd: warning: %s\n", list.text[i]);
     }

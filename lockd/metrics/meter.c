@@ -82,3 +82,18 @@ struct meter_totals meter_totals(const struct meter *m)
     }
     return totals;
 }
+
+struct histogram meter_latencies(const struct meter *m)
+{
+    struct histogram sum = {.sum_us = 0};
+    for (unsigned i = 0; i < METER_OPERATIONS; i++) {
+        if (i == OP_LOCK_ACQUIRE || !operation_is((enum operation)i, OP_IS_READ | OP_IS_COMMAND)) {
+            continue;
+        }
+        for (unsigned at = 0; at <= HISTOGRAM_BOUNDS; at++) {
+            sum.counts[at] += m->durations[i].counts[at];
+        }
+        sum.sum_us += m->durations[i].sum_us;
+    }
+    return sum;
+}

@@ -57,6 +57,9 @@ struct meter_totals {
 
 struct meter_totals meter_totals(const struct meter *m);
 
+/* The durations of all reads and writes but acquires, which may wait for other clients. */
+struct histogram meter_latencies(const struct meter *m);
+
 /* ------------------------------------------------------------------ duration */
 
 /* The service returns the tag of a request with its reply.  Tags of connections have 32 bits, so

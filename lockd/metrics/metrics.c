@@ -386,12 +386,14 @@ static void put_uses(struct scrape *s, const struct use *uses, size_t count)
 
 static void put_certificates(struct scrape *s)
 {
-    struct use uses[] = {{.name = "clients"}, {.name = "peers"}, {.name = "other_cells"}};
+    struct use uses[] = {
+        {.name = "clients"}, {.name = "peers"}, {.name = "other_cells"}, {.name = "http"}};
     for (uint32_t i = 0; i < CONFIG_LISTENERS_MAX; i++) {
         add_source(&uses[0], s->from->port_certificates[i]);
     }
     add_source(&uses[1], s->from->peer_certificates);
     add_source(&uses[2], s->from->cell_certificates);
+    add_source(&uses[3], s->from->http_certificates);
     put_uses(s, uses, sizeof uses / sizeof uses[0]);
     gauge(s, "lockd_warnings", s->from->warnings_count,
           "Warnings that lockctl health shows for this replica.");

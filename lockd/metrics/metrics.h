@@ -32,10 +32,10 @@ struct metrics_sources {
     uint32_t group_links_count;
     bool in_contact; /* This replica is the master, or has heard from the master lately. */
 
-    /* The certificates of each port for clients, of the port for peers, and for connections to
-     * other cells.  NULL: those connections have no TLS. */
+    /* The certificates of each port for clients, of the port for peers, for connections to
+     * other cells, and of the HTTP port.  NULL: those connections have no TLS. */
     struct tls_source *const *port_certificates; /* CONFIG_LISTENERS_MAX elements. */
-    const struct tls_source *peer_certificates, *cell_certificates;
+    const struct tls_source *peer_certificates, *cell_certificates, *http_certificates;
 };
 
 void metrics_print(const struct metrics_sources *sources, bool openmetrics,

@@ -37,3 +37,10 @@ void clock_format(uint64_t wall_ms, char ret_text[CLOCK_TEXT_MAX])
     const size_t size = strftime(ret_text, CLOCK_TEXT_MAX, "%Y-%m-%dT%H:%M:%S", &utc);
     snprintf(ret_text + size, CLOCK_TEXT_MAX - size, ".%03uZ", (unsigned)(wall_ms % 1000));
 }
+
+uint64_t clock_thread_us(void)
+{
+    struct timespec used = {.tv_sec = 0};
+    (void)clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+    return (uint64_t)used.tv_sec * 1000000 + (uint64_t)used.tv_nsec / 1000;
+}

@@ -16,6 +16,9 @@ uint64_t clock_boottime_us(void); /* The same in microseconds, to measure short 
  * boot_recover() or boot_restore() depends on it, for its first numbers. */
 uint64_t clock_wall_ms(void);
 
+/* The processor time that the calling thread has used. */
+uint64_t clock_thread_us(void);
+
 enum { CLOCK_TEXT_MAX = 32 };
 
 /* Writes Unix time as UTC: 2026-11-21T10:00:00.123Z. */

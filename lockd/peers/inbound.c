@@ -9,6 +9,7 @@
 #include "lockd/os/recent.h"
 #include "lockd/os/handshake_thread.h"
 #include "lockd/os/trace.h"
+#include "paxos/base/hash.h"
 #include "paxos/base/list.h"
 #include "paxos/codec.h"
 
@@ -205,8 +206,33 @@ static bool reserve(struct inbound *in, size_t capacity)
     return true;
 }
 
+static size_t process_side_message(struct inbound *in, struct bytes input)
+{
+    struct reader r = reader_over(input);
+    const size_t size = PAXOS_FRAME_HEAD + (size_t)read_u32(&r);
+    if (size < INBOUND_SIDE_HEAD || size > INBOUND_SIDE_HEAD + INBOUND_SIDE_MAX) {
+        end_inbound(in, TRACE_WARN, "a frame is damaged");
+        return 0;
+    }
+    if (input.size < size) {
+        return 0;
+    }
+    const struct bytes message = bytes_of(input.data + INBOUND_SIDE_HEAD, size - INBOUND_SIDE_HEAD);
+    (void)read_u8(&r);
+    if (read_u64(&r) != hash64(message.data, message.size)) {
+        end_inbound(in, TRACE_WARN, "a frame is damaged");
+        return 0;
+    }
+    in->all->handler.side_message(in->all->handler.context, in->peer, message);
+    return size;
+}
+
 static size_t process_frame(struct inbound *in, uint64_t now_ms, struct bytes input)
 {
+    static_assert((int)INBOUND_SIDE_MAX < (int)PAXOS_FRAME_MAX, "reserve_frame() makes room");
+    if (input.size > PAXOS_FRAME_HEAD && input.data[PAXOS_FRAME_HEAD] == INBOUND_SIDE) {
+        return process_side_message(in, input);
+    }
     struct paxos_decoded *decoded = &in->all->decoded;
     size_t size = 0;
     switch (paxos_frame_decode(input, decoded, &size)) {

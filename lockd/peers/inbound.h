@@ -25,6 +25,10 @@ enum {
     INBOUND_READ_SIZE = 256 * 1024, /* Bytes of a buffer, unless a frame is larger. */
 };
 
+/* A side message (peer.h) has the frame: u32 length of what follows | u8 INBOUND_SIDE |
+ * u64 checksum of the message | message.  The frames of Paxos have their version in that byte. */
+enum { INBOUND_SIDE = 'S', INBOUND_SIDE_HEAD = 4 + 1 + 8, INBOUND_SIDE_MAX = 1024 * 1024 };
+
 struct inbounds;
 
 struct inbound_handler {
@@ -32,6 +36,7 @@ struct inbound_handler {
      * literal. */
     const char *(*hello)(void *context, const struct hello *hello, bool with_tls);
     void (*message)(void *context, uint64_t now_ms, const struct paxos_message *message);
+    void (*side_message)(void *context, paxos_id from, struct bytes message);
     void (*ended)(void *context, paxos_id peer);
     /* As in struct peers_handler. */
     struct tls_context *(*certificates)(void *context);

@@ -61,6 +61,12 @@ static void on_message(void *context, uint64_t now_ms, const struct paxos_messag
     all->handler.message(all->handler.context, now_ms, message);
 }
 
+static void on_side_message(void *context, paxos_id from, struct bytes message)
+{
+    struct peers *all = context;
+    all->handler.side_message(all->handler.context, from, message);
+}
+
 static struct tls_context *inbound_certificates(void *context)
 {
     struct peers *all = context;
@@ -165,14 +171,14 @@ struct peers *peers_new(struct ev_loop *loop, const struct peers_config *config,
     all->handler = *handler;
     all->rng = (struct rng){.state = config->seed};
     all->resolver = resolver_new(loop, peer_link_resolved, all);
-    all->inbounds = inbounds_new(loop, &(struct inbound_handler){.hello = on_hello,
-                                                                 .message = on_message,
-                                                                 .ended = on_inbound_ended,
-                                                                 .link = on_link,
-                                                                 .certificates =
-                                                                     inbound_certificates,
-                                                                 .context = all},
-                                 config->config->cell, config->tls_only);
+    const struct inbound_handler inbound = {.hello = on_hello,
+                                            .message = on_message,
+                                            .side_message = on_side_message,
+                                            .ended = on_inbound_ended,
+                                            .link = on_link,
+                                            .certificates = inbound_certificates,
+                                            .context = all};
+    all->inbounds = inbounds_new(loop, &inbound, config->config->cell, config->tls_only);
     for (uint32_t i = 0; i < config->members->count; i++) {
         if (config->members->member[i].id != config->config->replica) {
             (void)add_peer(all, &config->members->member[i]);

@@ -34,6 +34,7 @@ enum {
     PEER_STALL_MS = 5000,   /* No output could be sent for this long: reconnect, and drop the
                              * queue, because its messages are stale. */
     PEER_STEADY_MS = 1000,  /* A connection that lasts this long resets the backoff. */
+    PEER_SIDE_BACKLOG = 128 * 1024, /* Unsent bytes at which side messages are dropped. */
 };
 
 struct peers_config {
@@ -47,6 +48,9 @@ struct peers_config {
 
 struct peers_handler {
     void (*message)(void *context, uint64_t now_ms, const struct paxos_message *message);
+
+    /* See peers_send_side().  The message is borrowed for the call. */
+    void (*side_message)(void *context, paxos_id from, struct bytes message);
 
     /* The peer's port refuses connections, so no replica is running there. */
     void (*gone)(void *context, uint64_t now_ms, paxos_id peer);
@@ -80,6 +84,11 @@ void peers_accept(struct peers *all, int fd, const struct address *from);
  * queues, with one system call for each peer. */
 void peers_send(struct peers *all, const struct paxos_message *message);
 void peers_flush(struct peers *all);
+
+/* Sends a *side message* at once.  Side messages are for the web console, and Paxos never sees
+ * them.  Returns false if it is dropped, because the peer isn't connected, runs a build before
+ * 0.4.0, or has a backlog that the message would add to. */
+bool peers_send_side(struct peers *all, paxos_id to, struct bytes message);
 
 /* Did any member run a build before 0.4.0 when it last connected to this replica?
  * `if_unknown` is the answer for a member that hasn't connected yet. */

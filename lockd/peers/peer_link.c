@@ -24,6 +24,7 @@
 #include "lockd/os/clock.h"
 #include "lockd/os/listener.h"
 #include "lockd/os/trace.h"
+#include "paxos/base/hash.h"
 #include "paxos/codec.h"
 
 #include <assert.h>
@@ -481,6 +482,15 @@ static void send_hello(struct peer *p)
     send_output(p);
 }
 
+/* Queues the bytes that were written to what reserve() has returned. */
+static void add_output(struct peer *p, size_t size)
+{
+    if (unsent(p) == 0) {
+        p->progress_ms = clock_boottime_ms(); /* A stall is counted from here. */
+    }
+    p->out_size += size;
+}
+
 void peers_send(struct peers *all, const struct paxos_message *message)
 {
     struct peer *p = peer_find(all, message->to);
@@ -497,10 +507,29 @@ void peers_send(struct peers *all, const struct paxos_message *message)
     struct writer w = writer_over(at, size);
     paxos_frame_encode(message, &w);
     assert(!w.failed && w.size == size);
-    if (unsent(p) == 0) {
-        p->progress_ms = clock_boottime_ms(); /* A stall is counted from here. */
+    add_output(p, size);
+}
+
+bool peers_send_side(struct peers *all, paxos_id to, struct bytes message)
+{
+    struct peer *p = peer_find(all, to);
+    const size_t size = INBOUND_SIDE_HEAD + message.size;
+    if (p == NULL || p->state != PEER_CONNECTED || p->build != HELLO_BUILD ||
+        unsent(p) >= PEER_SIDE_BACKLOG || message.size > INBOUND_SIDE_MAX) {
+        return false;
     }
-    p->out_size += size;
+    uint8_t *at = reserve(p, size);
+    if (at == NULL) {
+        return false;
+    }
+    struct writer w = writer_over(at, size);
+    write_u32(&w, (uint32_t)(size - PAXOS_FRAME_HEAD));
+    write_u8(&w, INBOUND_SIDE);
+    write_u64(&w, hash64(message.data, message.size));
+    write_raw(&w, message.data, message.size);
+    add_output(p, size);
+    peers_flush(all);
+    return true;
 }
 
 void peers_flush(struct peers *all)

@@ -16,11 +16,12 @@
 static const struct {
     uint32_t first, last;
 } hidden[] = {
-    {0x00, 0x1f},       {0x7f, 0x9f}, {0xad, 0xad}, /* Soft hyphen. */
-    {0x61c, 0x61c},                                 /* Arabic letter mark. */
-    {0x180e, 0x180e},                               /* Mongolian vowel separator. */
-    {0x200b, 0x200b},                               /* Zero-width space. */
-    {0x200e, 0x200f},                               /* Marks of direction. */
+    {0x7f, 0x9f},       /* Control characters, besides those below the blank. */
+    {0xad, 0xad},       /* Soft hyphen. */
+    {0x61c, 0x61c},     /* Arabic letter mark. */
+    {0x180e, 0x180e},   /* Mongolian vowel separator. */
+    {0x200b, 0x200b},   /* Zero-width space. */
+    {0x200e, 0x200f},   /* Marks of direction. */
     {0x2028, 0x202e},   /* Separators; embeddings and overrides of direction. */
     {0x2060, 0x206f},   /* Word joiner, invisible operators, isolates of direction. */
     {0xfdd0, 0xfdef},   /* No characters. */
@@ -31,6 +32,9 @@ static const struct {
 
 static bool is_hidden(uint32_t point)
 {
+    if (point < 0x7f) {
+        return point < ' ';
+    }
     for (size_t i = 0; i < sizeof hidden / sizeof hidden[0]; i++) {
         if (point >= hidden[i].first && point <= hidden[i].last) {
             return true;
@@ -68,7 +72,24 @@ static size_t decode(const char *text, size_t left, uint32_t *ret_point)
     return *ret_point < 0x80 ? 1 : wire_utf8_size(text, left, ret_point);
 }
 
-void html_text(struct wire_buffer *b, struct wire_text text)
+static bool is_layout(uint32_t point)
+{
+    return point == '\t' || point == '\n' || point == '\r';
+}
+
+/* A file may consist of nothing else, so this avoids printf(). */
+static void put_code_point(struct wire_buffer *b, uint32_t point)
+{
+    char text[sizeof "[U+10FFFF]"] = "[U+";
+    size_t size = 3;
+    for (int shift = point > 0xfffff ? 20 : point > 0xffff ? 16 : 12; shift >= 0; shift -= 4) {
+        text[size++] = "0123456789ABCDEF"[point >> shift & 0xf];
+    }
+    text[size++] = ']';
+    wire_put_literal(b, text, size);
+}
+
+static void put_escaped(struct wire_buffer *b, struct wire_text text, bool lines)
 {
     if (text.size == 0) {
         return;
@@ -78,22 +99,95 @@ void html_text(struct wire_buffer *b, struct wire_text text)
         uint32_t point;
         const size_t size = decode(text.data + at, text.size - at, &point);
         const char *entity = size == 1 ? entity_of(text.data[at]) : NULL;
-        if (size > 0 && entity == NULL && !is_hidden(point)) {
+        if (size > 0 && (entity == NULL ? !is_hidden(point)
+                                        : lines && (point == '\t' || point == '\n'))) {
             at += size;
             continue;
         }
         wire_append(b, text.data + from, at - from);
         if (size == 0) {
             HTML(b, "\xef\xbf\xbd"); /* U+FFFD */
+        } else if (lines && point == '\r') {
+            HTML(b, "\xe2\x90\x8d"); /* U+240D */
         } else if (entity != NULL) {
-            wire_printf(b, "%s", entity);
+            wire_put_literal(b, entity, strlen(entity));
         } else {
-            wire_printf(b, "[U+%04" PRIX32 "]", point);
+            put_code_point(b, point);
         }
         at += size > 0 ? size : 1;
         from = at;
     }
     wire_append(b, text.data + from, text.size - from);
+}
+
+void html_text(struct wire_buffer *b, struct wire_text text)
+{
+    put_escaped(b, text, /* lines= */ false);
+}
+
+void html_lines(struct wire_buffer *b, struct wire_text text)
+{
+    put_escaped(b, text, /* lines= */ true);
+}
+
+bool html_is_legible(struct wire_text text, bool lines)
+{
+    for (size_t at = 0, size = 0; at < text.size; at += size) {
+        uint32_t point;
+        size = decode(text.data + at, text.size - at, &point);
+        if (size == 0 || (is_hidden(point) && !(lines && is_layout(point)))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Such a byte has no special meaning in a URL, in HTML or in a shell. */
+static bool is_unreserved(char c)
+{
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
+           c == '_' || c == '.' || c == '/' || c == ':';
+}
+
+static void put_encoded(struct wire_buffer *b, struct wire_text text, const char *mark)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        const uint8_t byte = (uint8_t)text.data[i];
+        if (is_unreserved(text.data[i])) {
+            wire_put_literal(b, text.data + i, 1);
+        } else {
+            const char digits[] = {hex_digit(byte >> 4), hex_digit(byte & 0xf)};
+            wire_put_literal(b, mark, strlen(mark));
+            wire_put_literal(b, digits, sizeof digits);
+        }
+    }
+}
+
+void html_url_text(struct wire_buffer *b, struct wire_text text)
+{
+    put_encoded(b, text, "%");
+}
+
+void html_shell_word(struct wire_buffer *b, struct wire_text text)
+{
+    size_t plain = 0;
+    while (plain < text.size && is_unreserved(text.data[plain])) {
+        plain++;
+    }
+    if (plain > 0 && plain == text.size) {
+        wire_append(b, text.data, text.size);
+        return;
+    }
+    /* Within single quotes, fish takes a backslash for an escape. */
+    if (text.size > 0 && html_is_legible(text, /* lines= */ false) &&
+        memchr(text.data, '\'', text.size) == NULL && memchr(text.data, '\\', text.size) == NULL) {
+        HTML(b, "'");
+        html_text(b, text);
+    } else {
+        HTML(b, "$'");
+        put_encoded(b, text, "\\x");
+    }
+    HTML(b, "'");
 }
 
 void html_name(struct wire_buffer *b, struct wire_text text)
@@ -177,6 +271,16 @@ void html_since(struct wire_buffer *b, uint64_t now_ms, uint64_t ms)
     html_duration(b, ms);
     if (known) {
         HTML(b, "</time>");
+    }
+}
+
+void html_date(struct wire_buffer *b, uint64_t unix_ms)
+{
+    struct tm utc;
+    if (begin_time(b, unix_ms, &utc)) {
+        char text[32];
+        strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S", &utc);
+        wire_printf(b, "%s</time>", text);
     }
 }
 

@@ -18,8 +18,22 @@
  * Characters that can't be seen, or that would rearrange the line, become "[U+202E]". */
 void html_text(struct wire_buffer *b, struct wire_text text);
 
-/* The same as an element.  It breaks or scrolls if it is long, and its direction affects
- * nothing around it. */
+/* Like html_text(), but for a pre element: keeps tabs and line feeds, and shows carriage returns. */
+void html_lines(struct wire_buffer *b, struct wire_text text);
+
+/* Whether html_text() would show each character as it is.  With `lines`, tabs and line ends count
+ * as such characters. */
+bool html_is_legible(struct wire_text text, bool lines);
+
+/* Appends text as a part of a URL's path, or as a value in its query. */
+void html_url_text(struct wire_buffer *b, struct wire_text text);
+
+/* Appends text as one word of a shell command, so that pasting the command can't run anything
+ * else. */
+void html_shell_word(struct wire_buffer *b, struct wire_text text);
+
+/* The same as html_text(), as an element.  It breaks or scrolls if it is long, and its direction
+ * affects nothing around it. */
 void html_name(struct wire_buffer *b, struct wire_text text);
 
 /* "12,345" */
@@ -34,6 +48,9 @@ void html_duration(struct wire_buffer *b, uint64_t ms);
 /* The duration since a moment.  The moment itself, in UTC, is the element's title.  `now_ms` is
  * Unix time; 0: not known. */
 void html_since(struct wire_buffer *b, uint64_t now_ms, uint64_t ms);
+
+/* "2026-12-22 03:12:07", in UTC. */
+void html_date(struct wire_buffer *b, uint64_t unix_ms);
 
 /* "03:12:07 UTC", with the date as its title. */
 void html_clock(struct wire_buffer *b, uint64_t now_ms);

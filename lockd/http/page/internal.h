@@ -4,9 +4,11 @@
  *
  *     page.c          the document, the verdict, the findings and the figures
  *     replicas.c      the members, and the recent masters
+ *     charts.c        the last minutes
  *     locks.c         locks and sessions
  *     quotas.c        quotas
  *     reservations.c  what cross-cell transactions have reserved
+ *     frame.c         what all pages have in common
  *     style.c         how it looks
  */
 #ifndef LOCKD_HTTP_PAGE_INTERNAL_H
@@ -18,16 +20,19 @@
 /* The parts of the style sheet; NULL ends them. */
 extern const char *const page_style[];
 
+void page_put_charts(struct wire_buffer *b, const struct page *page);
 void page_put_replicas(struct wire_buffer *b, const struct page *page);
 void page_put_masters(struct wire_buffer *b, const struct page *page);
 
 void page_put_locks(struct wire_buffer *b, const struct page *page);
 void page_put_sessions(struct wire_buffer *b, const struct page *page);
 void page_put_quotas(struct wire_buffer *b, const struct page *page);
-void page_put_reservations(struct wire_buffer *b, const struct page *page);
 
-/* Appends as whom a client acts, if that is known. */
-void page_put_principal(struct wire_buffer *b, struct wire_text principal);
+/* The id of the replica that serves the page. */
+static inline uint64_t page_replica(const struct page *page)
+{
+    return (page->own != NULL ? page->own : page->status)->replica;
+}
 
 /* Appends a section that has nothing to show.  It takes one line. */
 void page_put_quiet(struct wire_buffer *b, const char *heading, const char *text);

@@ -9,24 +9,14 @@
 
 #include <inttypes.h>
 
-/* ----------------------------------------------------------------------- clients */
-
-/* A client by its label.  Without one, its session identifies it. */
-static void put_client(struct wire_buffer *b, uint64_t session, struct wire_text label)
+/* Ends a sentence that says where the rest of a table is. */
+static void put_rest(struct wire_buffer *b, const struct page *page, const char *view,
+                     const char *command)
 {
-    if (label.size > 0) {
-        html_name(b, label);
+    if (page->frame.has_views) {
+        wire_printf(b, "<a href=\"./%s\">See all</a></p>\n", view);
     } else {
-        wire_printf(b, "<bdi class=\"name\">session %016" PRIx64 "</bdi>", session);
-    }
-}
-
-void page_put_principal(struct wire_buffer *b, struct wire_text principal)
-{
-    if (principal.size > 0) {
-        HTML(b, " <small>principal ");
-        html_name(b, principal);
-        HTML(b, "</small>");
+        wire_printf(b, "<code>%s</code> lists all.</p>\n", command);
     }
 }
 
@@ -41,7 +31,7 @@ static void put_holder(struct wire_buffer *b, const struct page *page,
         return;
     }
     HTML(b, "<td>");
-    put_client(b, holder->session, holder->label);
+    frame_put_session(b, &page->frame, holder->session, holder->label);
     wire_printf(b, " %s ", holder->delayed ? "failed" : "for");
     html_since(b, page->now_ms, holder->for_ms);
     if (holder->delayed) {
@@ -52,7 +42,7 @@ static void put_holder(struct wire_buffer *b, const struct page *page,
         html_count(b, lock->holders - 1);
         HTML(b, " more");
     }
-    page_put_principal(b, holder->principal);
+    frame_put_principal(b, holder->principal);
     HTML(b, "</td>");
 }
 
@@ -70,7 +60,7 @@ static void put_waiters(struct wire_buffer *b, const struct page *page,
     for (uint32_t i = 0; queue && i < lock->queue_count; i++) {
         const struct wire_overview_claim *waiter = &lock->queue[i];
         HTML(b, "<span class=\"waiter\">");
-        put_client(b, waiter->session, waiter->label);
+        frame_put_session(b, &page->frame, waiter->session, waiter->label);
         HTML(b, " for ");
         html_since(b, page->now_ms, waiter->for_ms);
         HTML(b, "</span>");
@@ -89,7 +79,7 @@ static uint32_t put_table(struct wire_buffer *b, const struct page *page,
     while (shown < count && shown < PAGE_ROWS_MAX && !page_is_full(b)) {
         const struct wire_overview_lock *lock = &locks[shown++];
         HTML(b, "<tr><th scope=\"row\">");
-        html_name(b, lock->name);
+        frame_put_node(b, &page->frame, "lock/", lock->name);
         HTML(b, "</th>");
         put_holder(b, page, lock);
         put_waiters(b, page, lock, queues);
@@ -116,9 +106,9 @@ static void put_denied(struct wire_buffer *b, const struct page *page)
     HTML(b, "<section class=\"note\">\n"
             "<h2>Some locks and sessions are hidden from this page</h2>\n"
             "<p>Access lists protect them.");
-    if (page->principal != NULL) {
+    if (page->frame.principal != NULL) {
         HTML(b, " This page reads as the principal <code>");
-        html_text(b, wire_word(page->principal));
+        html_text(b, wire_word(page->frame.principal));
         HTML(b, "</code>: add a line with that name to the lists that may read them. "
                 "<code>lockctl acl get NAME</code> prints the lists of a lock.");
     }
@@ -139,11 +129,15 @@ static void put_awaited(struct wire_buffer *b, const struct page *page)
     html_count(b, waiting);
     wire_printf(b, " request%s", waiting == 1 ? " waits" : "s wait");
     if (overview != NULL && overview->awaited_count > 0) {
-        HTML(b, " in all. The longest waits come first.</p>\n");
+        HTML(b, " in all. The longest waits come first.");
+        if (page->frame.has_views) {
+            HTML(b, " <a href=\"./deadlocks\">Look for deadlocks</a>");
+        }
+        HTML(b, "</p>\n");
         if (put_table(b, page, overview->awaited, overview->awaited_count, /* queues= */ true) <
             overview->awaited_count) {
-            HTML(b, "<p class=\"more\">There are more. <code>lockctl locks</code> lists "
-                    "all.</p>\n");
+            HTML(b, "<p class=\"more\">There are more. ");
+            put_rest(b, page, "locks?show=waiting", "lockctl locks");
         }
     } else {
         HTML(b, " for locks that this page can't show.</p>\n");
@@ -172,7 +166,8 @@ static void put_held(struct wire_buffer *b, const struct page *page)
     if (held > shown) {
         HTML(b, "<p class=\"more\">These are the first of ");
         html_count(b, held);
-        HTML(b, ". <code>lockctl locks</code> lists all.</p>\n");
+        HTML(b, ". ");
+        put_rest(b, page, "locks", "lockctl locks");
     }
     HTML(b, "</section>\n");
 }
@@ -194,11 +189,12 @@ static bool is_overdue(const struct wire_overview_session *session)
     return session->left_ms < session->lease_ms / 2;
 }
 
-static void put_session(struct wire_buffer *b, const struct wire_overview_session *session)
+static void put_session(struct wire_buffer *b, const struct page *page,
+                        const struct wire_overview_session *session)
 {
     HTML(b, "<tr><th scope=\"row\">");
-    put_client(b, session->session, session->label);
-    page_put_principal(b, session->principal);
+    frame_put_session(b, &page->frame, session->session, session->label);
+    frame_put_principal(b, session->principal);
     HTML(b, "</th><td>");
     html_duration(b, session->left_ms);
     HTML(b, " <small>of ");
@@ -239,12 +235,13 @@ void page_put_sessions(struct wire_buffer *b, const struct page *page)
         if (shown++ == 0) {
             begin_sessions(b, heading);
         }
-        put_session(b, &overview->sessions[i]);
+        put_session(b, page, &overview->sessions[i]);
     }
     if (shown > 0) {
         HTML(b, "</tbody>\n</table>\n");
         if (more) {
-            HTML(b, "<p class=\"more\">There are more. See <code>lockctl top</code></p>\n");
+            HTML(b, "<p class=\"more\">There are more. ");
+            put_rest(b, page, "sessions", "lockctl sessions");
         }
         HTML(b, "</section>\n");
     } else {

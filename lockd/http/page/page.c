@@ -64,9 +64,7 @@ static void put_icon(struct wire_buffer *b, const char *icon)
 static void put_head(struct wire_buffer *b, const struct page *page,
                      enum health_verdict verdict)
 {
-    HTML(b, "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\" />\n"
-            "<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\" />\n"
-            "<meta name=\"color-scheme\" content=\"light dark\" />\n");
+    frame_begin_head(b);
     if (!page->still) {
         wire_printf(b, "<meta http-equiv=\"refresh\" content=\"%d\" />\n",
                     is_calm(verdict) ? CALM_REFRESH_S : ALERT_REFRESH_S);
@@ -75,11 +73,8 @@ static void put_head(struct wire_buffer *b, const struct page *page,
     html_text(b, page->status->cell);
     HTML(b, " \xe2\x80\x93 lockd</title>\n<link rel=\"icon\" href=\"");
     put_icon(b, looks[verdict].icon);
-    HTML(b, "\" />\n<style>\n");
-    for (size_t i = 0; page_style[i] != NULL; i++) {
-        wire_append(b, page_style[i], strlen(page_style[i]));
-    }
-    HTML(b, "</style>\n</head>\n<body>\n");
+    HTML(b, "\" />\n");
+    frame_begin_body(b, &page->frame, FRAME_OVERVIEW);
 }
 
 static void put_master_link(struct wire_buffer *b, const struct page *page)
@@ -127,7 +122,7 @@ static void put_verdict(struct wire_buffer *b, const struct page *page,
                         const struct health *health)
 {
     const struct look *look = &looks[health->verdict];
-    wire_printf(b, "<header class=\"%s\">\n<h1><small>Cell ", look->class);
+    wire_printf(b, "<header class=\"%s\" id=\"content\">\n<h1><small>Cell ", look->class);
     html_name(b, page->status->cell);
     wire_printf(b, "</small> <span aria-hidden=\"true\">%s</span> %s</h1>\n", look->sign,
                 health_word(health->verdict));
@@ -145,7 +140,10 @@ static void put_verdict(struct wire_buffer *b, const struct page *page,
         wire_printf(b, ", map %" PRIu64 ". This page shows only the names in this cell.</p>\n",
                     page->status->group_epoch);
     }
-    wire_printf(b, "<p class=\"source\">Replica %" PRIu64 ", ", page->status->replica);
+    wire_printf(b, "<p class=\"source\">Replica %" PRIu64 ", ", page_replica(page));
+    if (page->own != NULL) {
+        wire_printf(b, "as reported by the master, replica %" PRIu64 ", ", page->status->replica);
+    }
     html_clock(b, page->now_ms);
     HTML(b, ". ");
     if (page->still) {
@@ -157,7 +155,7 @@ static void put_verdict(struct wire_buffer *b, const struct page *page,
     HTML(b, "</p>\n</header>\n<main>\n");
 }
 
-static void put_finding(struct wire_buffer *b, const struct health_finding *finding)
+void page_put_finding(struct wire_buffer *b, const struct health_finding *finding)
 {
     const struct wire_text text = wire_word(finding->text);
     const size_t end = finding->command != 0 ? finding->command : text.size;
@@ -191,7 +189,7 @@ static void put_findings(struct wire_buffer *b, const struct health *health)
     for (int rank = 0; rank <= 2; rank++) {
         for (uint32_t i = 0; i < health->count && !page_is_full(b); i++) {
             if (rank_of(&health->findings[i]) == rank) {
-                put_finding(b, &health->findings[i]);
+                page_put_finding(b, &health->findings[i]);
                 shown++;
             }
         }
@@ -275,8 +273,15 @@ static void put_figures(struct wire_buffer *b, const struct page *page)
     HTML(b, "</dl>\n");
 }
 
-static void put_space(struct wire_buffer *b, const struct page_space *space)
+static void put_space(struct wire_buffer *b, const struct page *page)
 {
+    const struct page_space *space = &page->space;
+    if (space->memory_limit == 0 && !space->has_disk && space->store == 0) {
+        return;
+    }
+    wire_printf(b, "<section>\n<h2>Space <small>at replica %" PRIu64 "</small></h2>\n",
+                page_replica(page));
+    HTML(b, "<dl class=\"counts\">\n");
     if (space->memory_limit > 0) {
         begin_figure(b, "Memory free");
         html_bytes(b, space->memory_free);
@@ -296,23 +301,25 @@ static void put_space(struct wire_buffer *b, const struct page_space *space)
     if (space->store > 0) {
         put_bytes(b, "Store on disk", space->store);
     }
+    HTML(b, "</dl>\n</section>\n");
 }
 
 static void put_counts(struct wire_buffer *b, const struct page *page)
 {
     const struct wire_status *status = page->status;
     const struct wire_overview *overview = page->overview;
-    HTML(b, "<section>\n<h2>Counts</h2>\n<dl class=\"counts\">\n");
+    wire_printf(b, "<section>\n<h2>Counts <small>at replica %" PRIu64 "</small></h2>\n",
+                status->replica);
+    HTML(b, "<dl class=\"counts\">\n");
     put_count(b, "Files and directories", status->nodes);
     put_bytes(b, "Their content", status->content_bytes);
     put_count(b, "Clients that wait for locks", status->locks_waiting);
     put_count(b, "Locks closed after a failure", status->locks_delayed);
-    put_count(b, "Watches here", status->watches);
+    put_count(b, "Watches", status->watches);
     put_bytes(b, "State in memory", status->memory_bytes);
-    put_space(b, &page->space);
     if (overview != NULL && overview->has_totals) {
-        put_count(b, "Reads answered here", overview->totals.reads);
-        put_count(b, "Writes answered here", overview->totals.writes);
+        put_count(b, "Reads answered", overview->totals.reads);
+        put_count(b, "Writes answered", overview->totals.writes);
         begin_figure(b, "Running for");
         html_since(b, page->now_ms, overview->totals.counted_ms);
         end_figure(b);
@@ -336,13 +343,22 @@ static void put_footer(struct wire_buffer *b, const struct page *page)
     html_text(b, page->status->cell_id);
     wire_printf(b, ", epoch %" PRIu64 ", revision ", page->status->epoch);
     html_count(b, page->status->revision);
+    if (!page->frame.has_views) {
+        HTML(b, ". To see files, history, all locks and sessions here, set <code>browse</code> in "
+                "<code>http</code>; see lockd.conf(5).");
+    }
     HTML(b, "</p>\n</footer>\n</body>\n</html>\n");
 }
 
 void page_print(struct wire_buffer *b, const struct page *page)
 {
     struct health health = {.count = 0};
-    health_judge_replica(&health, page->status);
+    if (page->own != NULL) {
+        const struct health_answer answers[] = {{.status = page->status}, {.status = page->own}};
+        health_judge_cell(&health, page->status, answers, sizeof answers / sizeof answers[0]);
+    } else {
+        health_judge_replica(&health, page->status);
+    }
     put_head(b, page, health.verdict);
     put_verdict(b, page, &health);
     put_findings(b, &health);
@@ -353,12 +369,14 @@ void page_print(struct wire_buffer *b, const struct page *page)
     }
     page_put_replicas(b, page);
     if (has_state) {
+        page_put_charts(b, page);
         page_put_locks(b, page);
         page_put_sessions(b, page);
         page_put_quotas(b, page);
         page_put_reservations(b, page);
         page_put_masters(b, page);
         put_counts(b, page);
+        put_space(b, page);
     }
     put_footer(b, page);
     b->failed |= health.failed;

@@ -1,29 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * page.h -- the web page that shows a cell to its operator.
+ * page.h -- the overview: the first page of the web console, which shows a cell to its operator.
  *
  * It is read on a phone at night, so the verdict comes first, then what to do, and then the
- * details.  The page has no script and loads nothing; PAGE_POLICY tells browsers to insist on
- * that.
+ * details.  The page has no script and loads nothing.
  *
  * The functions are pure.  All texts from outside, such as names and labels, are escaped.
  */
 #ifndef LOCKD_HTTP_PAGE_PAGE_H
 #define LOCKD_HTTP_PAGE_PAGE_H
 
-#include "libclient/shared/wire/wire.h"
-
-/* For the response: its Content-Type and its Content-Security-Policy. */
-#define PAGE_TYPE "text/html; charset=utf-8"
-#define PAGE_POLICY                                                                            \
-    "default-src 'none'; style-src 'unsafe-inline'; img-src data:; base-uri 'none'; "          \
-    "form-action 'none'; frame-ancestors 'none'"
+#include "lockd/http/page/frame.h"
+#include "lockd/metrics/trend.h"
 
 /* The page links to itself with this query, for readers who want it to stand still. */
 #define PAGE_STILL_QUERY "still"
 
 enum {
-    PAGE_URL_MAX = 256,
     PAGE_ROWS_MAX = 10,          /* Of each table.  One more in the overview: it is cut. */
     PAGE_BYTES_MAX = 160 * 1024, /* No row begins beyond it; a row has at most 20 KiB. */
 };
@@ -38,9 +31,12 @@ struct page_space {
 };
 
 struct page {
+    struct frame frame;
+    /* These three come from the master if it has answered, and otherwise from this replica. */
     const struct wire_status *status;
     const struct wire_overview *overview; /* NULL: not known. */
-    const char *principal;                /* As which the page reads; NULL: not known. */
+    const struct trend *trend;            /* NULL: not known. */
+    const struct wire_status *own;        /* Of this replica; NULL: `status` is. */
     const char *master_url;               /* Of the master's page; NULL: not known. */
     uint64_t now_ms;                      /* Unix time. */
     struct page_space space;
@@ -49,5 +45,12 @@ struct page {
 
 /* Appends the page. */
 void page_print(struct wire_buffer *b, const struct page *page);
+
+/* Appends the section on reserved names, if there are any. */
+void page_put_reservations(struct wire_buffer *b, const struct page *page);
+
+/* Appends an item of a list. */
+struct health_finding;
+void page_put_finding(struct wire_buffer *b, const struct health_finding *finding);
 
 #endif

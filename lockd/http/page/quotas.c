@@ -22,14 +22,15 @@ static void put_used(struct wire_buffer *b, uint64_t used, uint64_t most,
     HTML(b, "</td>");
 }
 
-static void put_quota(struct wire_buffer *b, const struct wire_quota *quota)
+static void put_quota(struct wire_buffer *b, const struct page *page,
+                      const struct wire_quota *quota)
 {
     HTML(b, "<tr><th scope=\"row\">");
     if (quota->principal.size > 0) {
         HTML(b, "<small>principal</small> ");
         html_name(b, quota->principal);
     } else {
-        html_name(b, quota->name);
+        frame_put_node(b, &page->frame, "files/", quota->name);
     }
     HTML(b, "</th>");
     put_used(b, quota->used_nodes, quota->nodes, html_count);
@@ -48,7 +49,7 @@ void page_put_quotas(struct wire_buffer *b, const struct page *page)
             "<th scope=\"col\">Content</th></tr></thead>\n<tbody>\n");
     uint32_t shown = 0;
     while (shown < overview->quotas_count && shown < PAGE_ROWS_MAX && !page_is_full(b)) {
-        put_quota(b, &overview->quotas[shown++]);
+        put_quota(b, page, &overview->quotas[shown++]);
     }
     HTML(b, "</tbody>\n</table>\n");
     if (shown < overview->quotas_count) {

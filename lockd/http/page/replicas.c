@@ -48,8 +48,10 @@ static void put_contact(struct wire_buffer *b, const struct page *page,
 {
     const struct wire_status *status = page->status;
     const bool follows = !status->serving && status->master != 0;
-    if (m->id == status->replica) {
+    if (m->id == page_replica(page)) {
         HTML(b, "<td>this one</td>");
+    } else if (m->id == status->replica) {
+        HTML(b, "<td>just now</td>");
     } else if (wire_is_forming(status)) {
         HTML(b, "<td>not known</td>");
     } else if (follows && m->id != status->master) {

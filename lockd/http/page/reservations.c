@@ -6,7 +6,8 @@
  */
 #include "lockd/http/page/internal.h"
 
-static void put_names(struct wire_buffer *b, const struct wire_reservation *r)
+static void put_names(struct wire_buffer *b, const struct page *page,
+                      const struct wire_reservation *r)
 {
     uint32_t shown = 0;
     HTML(b, "<th scope=\"row\">");
@@ -14,7 +15,7 @@ static void put_names(struct wire_buffer *b, const struct wire_reservation *r)
         if (shown > 0) {
             HTML(b, "<br/>");
         }
-        html_name(b, r->names[shown].name);
+        frame_put_node(b, &page->frame, "files/", r->names[shown].name);
         wire_printf(b, " <small>%s</small>", r->names[shown].written ? "written" : "read");
     }
     const uint64_t more = r->more_names + (r->names_count - shown);
@@ -30,7 +31,7 @@ static void put_reservation(struct wire_buffer *b, const struct page *page,
                             const struct wire_reservation *r)
 {
     HTML(b, "<tr>");
-    put_names(b, r);
+    put_names(b, page, r);
     HTML(b, "<td>");
     if (r->label.size > 0) {
         html_name(b, r->label);
@@ -39,7 +40,7 @@ static void put_reservation(struct wire_buffer *b, const struct page *page,
     }
     HTML(b, " for ");
     html_since(b, page->now_ms, r->for_ms);
-    page_put_principal(b, r->principal);
+    frame_put_principal(b, r->principal);
     HTML(b, "</td><td>");
     html_name(b, r->home);
     HTML(b, "</td></tr>\n");

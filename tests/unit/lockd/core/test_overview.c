@@ -7,8 +7,9 @@
 static const struct wire_overview *overview_of(struct cell *cell, uint32_t index,
                                                const char *principal, uint32_t limit)
 {
-    return service_overview(cell->replica[index].s, /* wall_ms= */ 5000,
-                            bytes_of(principal, strlen(principal)), limit);
+    const struct service_viewer viewer = service_viewer(
+        cell->replica[index].s, bytes_of(principal, strlen(principal)), /* identified= */ false);
+    return service_overview(viewer, /* wall_ms= */ 5000, limit);
 }
 
 static void assert_text(struct wire_text text, const char *expected)

@@ -357,7 +357,8 @@ static const struct wire_overview *crowd(void)
 
 #define PAGE(s, o, ...)                                                                        \
     {                                                                                          \
-        .status = &(s), .overview = (o), .principal = "http", .now_ms = NOW_MS, __VA_ARGS__    \
+        .status = &(s), .overview = (o), .frame.principal = "http", .now_ms = NOW_MS,          \
+        __VA_ARGS__                                                                            \
     }
 #define SPACE                                                                                  \
     .space = {.memory_limit = UINT64_C(2) << 30,                                               \
