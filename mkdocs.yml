@@ -44,6 +44,7 @@ nav:
       - TLS: operating/tls.md
       - Audit log: operating/audit.md
       - Monitor: operating/monitor.md
+      - Web console: operating/console.md
       - operating/backup.md
       - operating/group-backup.md
       - Maintain: operating/maintain.md
@@ -91,6 +92,7 @@ nav:
       - internals/service.md
       - internals/overload.md
       - internals/forwarding.md
+      - internals/console.md
       - internals/client.md
       - internals/groups.md
       - internals/transactions.md

@@ -195,7 +195,7 @@ set_up_plain() {
     "replica": $n,
     "data_dir": "$dir/$n",
     "listen": "127.0.0.1:$((base + n))",
-    "http": "127.0.0.1:$((base + 200 + n))",
+    "http": {"listen": "127.0.0.1:$((base + 200 + n))", "browse": "anyone"},
     "peers": {
         "1": "127.0.0.1:$((base + 101))",
         "2": "127.0.0.1:$((base + 102))",

@@ -159,7 +159,7 @@ static json_t *listen_json(const struct plan_host *host, int offset)
     return address_json(host->kind == HOST_NAME ? &all : host, offset);
 }
 
-/* HTTP has no TLS, so only its own machine may reach it. */
+/* Metrics need no identity, so only the replica's own machine may reach the HTTP port. */
 static json_t *http_json(const struct plan_host *host)
 {
     const struct plan_host loopback = {.name = "127.0.0.1", .port = host->port};
