@@ -46,10 +46,10 @@ slow_process_tests = [
   'group_backup',
   'forwarded_clients', 'steward',
   'group_health',
-  'group_moves',
+  'group_moves', 'console', 'console_group',
 ]
 process_tests = slow_process_tests + [
-  'acl_copies', 'simple_client', 'scripted_cell',
+  'acl_copies', 'simple_client', 'scripted_cell', 'console_access',
   'files', 'sync', 'implicit', 'guides', 'one_address',
   'ending', 'rollout', 'signals', 'ephemeral_library',
   'lock', 'identity', 'founding', 'sessions', 'cache', 'tls', 'lockctl', 'twophase', 'audit', 'access',

@@ -1,12 +1,12 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# browser.sh -- looks at the replica's web page, live and in samples, in a headless Chromium.
+# browser.sh -- looks at the web console, live and in samples, in a headless Chromium.
 #
 #     tools/dev/browser.sh [DIR]
 #
-# It checks that each page fits on a phone, that its colours can be read, and that it refreshes
-# without losing the reader's place.  DIR (build-browser/) then has the pages and their pictures.
+# It checks that each page fits on a phone, that its colours can be read, and that a visitor can sign
+# in and use it with a keyboard.  DIR (build-browser/) then has a picture of each page.
 # Build first; LOCKD_BUILD is the build's folder (default: build).
 set -euo pipefail
 

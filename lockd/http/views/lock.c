@@ -35,7 +35,7 @@ static void put_claim(const struct view *v, struct wire_buffer *b, const struct 
         html_duration(b, claim->delay_ms);
         HTML(b, "</small>");
     } else {
-        wire_printf(b, "</th><td>waits <small>number %" PRIu64 " in line</small>", position);
+        wire_printf(b, "</th><td>waits <small>position %" PRIu64 "</small>", position);
     }
     wire_printf(b, "</td><td>%s</td><td>", claim->mode == LEASE_SHARED ? "shared" : "exclusive");
     put_age(v, b, claim->since_wall_ms);

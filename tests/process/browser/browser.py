@@ -17,7 +17,9 @@ import typing
 
 # Chromium looks for its maker's hosts otherwise.
 OPTIONS = ("--headless", "--disable-gpu", "--disable-quic", "--no-first-run",
-           "--disable-background-networking", "--disable-component-update", "--disable-sync")
+           "--disable-background-networking", "--disable-component-update", "--disable-sync",
+           "--hide-scrollbars")
+TAB, ENTER = "\ue004", "\ue007"
 
 
 class Browser:
@@ -63,7 +65,8 @@ class Browser:
             options.append("--no-sandbox")  # Chromium doesn't start as root otherwise.
         chrome = {"binary": shutil.which("chromium"), "args": options}
         reply = self._request("POST", "/session", {
-            "capabilities": {"alwaysMatch": {"goog:chromeOptions": chrome}}})
+            "capabilities": {"alwaysMatch": {"goog:chromeOptions": chrome,
+                                             "acceptInsecureCerts": True}}})
         return str(reply["sessionId"])
 
     def _request(self, method: str, path: str, body: typing.Any = None) -> typing.Any:
@@ -98,7 +101,13 @@ class Browser:
         return self._request("POST", f"/session/{self.session}/execute/sync",
                              {"script": script, "args": []})
 
-    def shoot(self, path: pathlib.Path) -> None:
-        """Writes a picture of the whole page."""
-        picture = self._command("Page.captureScreenshot", captureBeyondViewport=True)
+    def type(self, keys: str) -> None:
+        """Presses keys, such as letters, TAB and ENTER."""
+        presses = [{"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]
+        self._request("POST", f"/session/{self.session}/actions",
+                      {"actions": [{"type": "key", "id": "keyboard", "actions": presses}]})
+
+    def shoot(self, path: pathlib.Path, whole: bool = True) -> None:
+        """Writes a picture of the whole page, or only of the window."""
+        picture = self._command("Page.captureScreenshot", captureBeyondViewport=whole)
         path.write_bytes(base64.b64decode(picture["data"]))

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""main.py -- the replica's web page in a real browser; tools/dev/browser.sh starts it.
+"""main.py -- the web console in a real browser; tools/dev/browser.sh starts it.
 
     PICTURES=FOLDER main.py LOCKD LOCKCTL [TEXT]
 
-FOLDER gets samples of the page, and a picture of each.  With TEXT, only the cases with it in their
-names run.
+FOLDER gets a picture of each page; console.png is the one for the manual.  With TEXT, only the cases
+with it in their names run.
 """
 
 from __future__ import annotations
@@ -14,19 +14,24 @@ import os
 import pathlib
 import subprocess
 import sys
+import urllib.parse
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
-from browser import Browser
+import shop
+from browser import ENTER, TAB, Browser
 
 from harness.cell import STEADY, Cell
+from harness.console import configure, user_secret
+from harness.group import Group
 from harness.programs import BUILD
 from harness.sessions import Session
 from harness.tap import case, main, wait_for
-from harness.web import admit_page
 
 WINDOWS = {"phone": (360, 740), "desk": (1280, 900)}
+README_WINDOW = (1060, 1030)
+BACKGROUNDS = {"light": "rgb(246, 247, 248)", "dark": "rgb(16, 18, 20)"}
 CONTRAST_MIN = 4.5  # Of text; WCAG 2, level AA.
 
 # Texts whose contrast with what is behind them is too low.
@@ -64,22 +69,61 @@ def url_of(name: str) -> str:
     return (FOLDER / f"{name}.html").as_uri()
 
 
-@case("each page fits into its window, can be read, and loads nothing else")
+def look_at(browser: Browser, urls: dict[str, str]) -> None:
+    """Checks each page in each window and scheme, and takes pictures."""
+    for window, (width, height) in WINDOWS.items():
+        for scheme in ("light", "dark"):
+            browser.show(width, height, scheme == "dark")
+            for name, url in urls.items():
+                what = f"{name} at the {window}, {scheme}"
+                browser.open(url)
+                wide = browser.run("return document.documentElement.scrollWidth")
+                assert wide <= width, f"{what}: {wide} pixels wide"
+                faint = browser.run(FAINT_TEXTS)
+                assert not faint, f"{what}: hard to read: {faint}"
+                loaded = browser.run("return performance.getEntriesByType('resource').length")
+                assert loaded == 0, f"{what}: loads {loaded} files"
+                back = browser.run("return getComputedStyle(document.body).backgroundColor")
+                assert back == BACKGROUNDS[scheme], f"{what}: the background is {back}"
+                assert browser.run("return document.images.length") == 0, f"{what}: has an image"
+                browser.shoot(FOLDER / f"{name}-{window}-{scheme}.png")
+
+
+def wait_for_text(browser: Browser, text: str) -> None:
+    wait_for(text, lambda: text in browser.run("return document.body?.innerText ?? ''"))
+
+
+@case("each sample of the overview fits into its window, can be read, and loads nothing else",
+      seconds=180)
 def _():
     with Browser() as browser:
-        for window, (width, height) in WINDOWS.items():
-            for scheme in ("light", "dark"):
-                browser.show(width, height, scheme == "dark")
-                for name in samples():
-                    what = f"{name} at the {window}, {scheme}"
-                    browser.open(url_of(name))
-                    wide = browser.run("return document.documentElement.scrollWidth")
-                    assert wide <= width, f"{what}: {wide} pixels wide"
-                    faint = browser.run(FAINT_TEXTS)
-                    assert not faint, f"{what}: hard to read: {faint}"
-                    loaded = browser.run("return performance.getEntriesByType('resource').length")
-                    assert loaded == 0, f"{what}: loads {loaded} files"
-                    browser.shoot(FOLDER / f"{name}-{window}-{scheme}.png")
+        look_at(browser, {name: url_of(name) for name in samples()})
+
+
+@case("so does each page of a running group, under its Content-Security-Policy", seconds=180)
+def _():
+    with Group("east", "west", count=3, plain=True, **STEADY) as group, Browser() as browser:
+        for cell in group.cells.values():
+            configure(cell, browse="anyone")
+        group.form()
+        shop.write_files(group)
+        jobs = shop.run_jobs(group)
+        site = f"http://{group.owner('shop').followers()[0].http}"
+        paths = {
+            "lock": "/lock/shop/nightly-export", "election": "/lock/shop/scheduler",
+            "overview": "/?still", "directory": "/files/shop/config",
+            "json": "/files/shop/config/checkout.json", "hex": "/files/shop/config/logo.bin",
+            "hostile": f"/files/shop/config/{urllib.parse.quote(shop.HOSTILE)}",
+            "history": "/history/shop/config", "locks": "/locks", "deadlocks": "/deadlocks",
+            "sessions": "/sessions", "session": f"/session/{jobs['invoices@app-1'].id}",
+            "group": "/group", "elsewhere": f"/files/{group.free_name(group.other('shop'), 'x')}"}
+        browser.show(*README_WINDOW, dark=False)
+        browser.open(site + paths["lock"])
+        browser.shoot(FOLDER / "console.png", whole=False)
+        look_at(browser, {f"console-{name}": site + path for name, path in paths.items()})
+        browser.run("document.body.append(Object.assign(document.createElement('script'),"
+                    "{textContent: 'document.title = \"ran\"'}))")
+        assert browser.run("return document.title") != "ran"
 
 
 @case("the page refreshes itself, and keeps the reader's place")
@@ -95,26 +139,37 @@ def _():
         wait_for("the place", lambda: browser.run("return scrollY") == 900)
 
 
-@case("a follower of a protected cell leads to the master's page, which shows locks once it may")
+@case("a visitor signs in with a credential, and finds a lock with the keyboard alone")
 def _():
-    def shows(text):
-        return lambda: text in browser.run("return document.body?.innerText ?? ''")
+    def tab_to(condition: str) -> None:
+        wait_for(condition, lambda: browser.type(TAB) or browser.run(
+            f"const e = document.activeElement; return {condition}"))
+        assert browser.run("return getComputedStyle(document.activeElement).outlineWidth") == "3px"
 
-    with Cell(**STEADY) as cell, Browser() as browser:
-        master = cell.start()
-        holder = Session(cell.addresses, lease_ms=60000)
-        holder.acquire("/ls/local/nightly-job")
-        browser.show(*WINDOWS["phone"], dark=False)
-        browser.open(f"http://{cell.followers()[0].http}/")
-        browser.run(f"document.querySelector('a[href=\"http://{master.http}/\"]').click()")
-        wait_for("the master's page", shows("healthy"))
-        assert shows("hidden from this page")() and not shows("nightly-job")()
-        holder.keep_alive()
-        admit_page(cell)
-        wait_for("a refresh", shows("nightly-job"))
-        assert browser.run("return document.documentElement.scrollWidth") <= WINDOWS["phone"][0]
-        assert not browser.run(FAINT_TEXTS)
-        browser.shoot(FOLDER / "protected-phone-light.png")
+    with configure(Cell(**STEADY), tls="optional", browse="identified") as cell, \
+            Browser() as browser:
+        cell.start()
+        holder = Session(cell.addresses, lease_ms=60000, label="the holder")
+        for name in ("nightly-job", "other-job"):
+            holder.acquire(f"/ls/local/{name}")
+        address = cell.followers()[0].http
+        browser.show(*WINDOWS["desk"], dark=False)
+        browser.open(f"http://{address}/")
+        wait_for_text(browser, "hidden from this page")
+        assert browser.run("return location.protocol") == "https:"
+        browser.open(f"https://visitor:{user_secret()}@{address}/sign-in")
+        browser.open(f"https://{address}/?still")
+        wait_for_text(browser, "Signed in as tester")
+        tab_to("e.innerText == 'Locks'")
+        browser.type(ENTER)
+        wait_for_text(browser, "Elections")
+        tab_to("e.name == 'q'")
+        browser.type("NIGHT" + ENTER)
+        wait_for("the result", lambda: browser.run("return location.search") == "?q=NIGHT")
+        tab_to("e.innerText.endsWith('-job')")
+        browser.type(ENTER)
+        wait_for_text(browser, f"lockctl sessions end {holder.id}")
+        assert browser.run("return location.pathname") == "/lock/nightly-job"
 
 
 main()

@@ -50,7 +50,7 @@ def run_jobs(group: Group) -> dict[str, Session]:
             time.sleep(0.1)
         time.sleep(0.3 * (turn % 2))
         turns[turn % 3].release(export, token)
-        token = turns[(turn + 1) % 3].connection.answer()["result"]["token"]
+        token = turns[(turn + 1) % 3].end_acquire()
     begin_wait(cell, turns[0], export)
 
     one, other = jobs["invoices@app-1"], jobs["refunds@app-2"]

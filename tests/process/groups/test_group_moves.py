@@ -11,6 +11,7 @@ import struct
 import time
 
 from harness.cell import PREVIOUS, Cell
+from harness.console import Visitor, without_certificate
 from harness.gate import Gate
 from harness.group import IDLE, Group, administrator, look, wait_for_level
 from harness.holding import ended, lockctl, wait_claims
@@ -98,12 +99,13 @@ def _() -> None:
         top = directory_in(group, group["east"])
         replica, gate = group["west"].replicas[0], Gate(group["west"].folder)
         replica.kill()
-        replica.write_config(http=replica.http)
+        replica.write_config(http={"listen": replica.http, "tls": True})
         replica.start(under=gate.command)
         group.ctl("group", "move", top, "west")
         gate.close("poll")
         gate.wait()
         assert get(replica, "/livez")[::2] == (200, "ok\n")
+        assert Visitor(replica, without_certificate()).get("/livez").body == b"ok\n"
         page = get(replica, "/readyz")
         assert page.status == 503 and "moving a large directory" in page.text, page
         gate.open()

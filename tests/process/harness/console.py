@@ -22,7 +22,7 @@ class Reply:
     def __init__(self, path: str, response: http.client.HTTPResponse) -> None:
         self.path, self.status, self.headers = path, response.status, response.headers
         self.body = response.read()
-        is_page = self.body and self.headers["Content-Type"].startswith("text/html")
+        is_page = self.body and self.headers.get("Content-Type", "").startswith("text/html")
         self.root = xml.fromstring(self.body) if is_page else xml.Element("html")
 
     def __repr__(self) -> str:
@@ -103,7 +103,7 @@ class Visitor:
         """A page and all that follow it."""
         found = [self.get(path)]
         while (link := found[-1].root.find(".//a[@rel='next']")) is not None:
-            found.append(self.get(urllib.parse.urljoin(path, link.get("href"))))
+            found.append(self.get(urllib.parse.urljoin(found[-1].path, link.get("href"))))
         return found
 
 
@@ -136,7 +136,5 @@ def begin_wait(cell: Cell, session: Session, name: str, **params: object) -> Non
     """Lets the session wait for a lock, and returns when it does."""
     master = cell.master()
     before = master.status()["locks_waiting"]
-    session.number += 1
-    session.connection.request("lock.acquire", name=name, session=session.credential,
-                               request=session.number, **params)
+    session.begin_acquire(name, **params)
     wait_for("the waiter", lambda: master.status()["locks_waiting"] > before)

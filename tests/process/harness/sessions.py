@@ -31,6 +31,7 @@ class Session:
         self.credential = None
         self.keepalive_id = None
         self.keepalive_at = 0.0
+        self.acquire_id = None
         opened = self._call("session.open", 30.0, lease_ms=lease_ms, label=label)
         self.credential = opened["session"]
         self.lease_ms = opened["lease_ms"]
@@ -116,6 +117,15 @@ class Session:
         """Acquires a lock and returns its token.  Only the client has a timeout: the cell queues
         the request without a limit."""
         return self.call("lock.acquire", seconds, name=name, create=True, **params)["token"]
+
+    def begin_acquire(self, name, **params):
+        """Sends an acquire, without retries.  end_acquire() waits for its token."""
+        self.number += 1
+        self.acquire_id = self.connection.request("lock.acquire", name=name, request=self.number,
+                                                  session=self.credential, **params)
+
+    def end_acquire(self):
+        return self._answer(self.acquire_id)["token"]
 
     def release(self, name, token, seconds=60.0):
         self.call("lock.release", seconds, name=name, token=token)

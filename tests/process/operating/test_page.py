@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import xml.etree.ElementTree as xml
 
-from harness.cell import STEADY, Cell, Replica
+from harness.cell import FIRM, STEADY, Cell, Replica
 from harness.sessions import Session
 from harness.tap import case, main, wait_for
 from harness.web import admit_page, get
@@ -43,7 +43,7 @@ def links(element: xml.Element) -> list[str | None]:
     return [link.get("href") for link in element.iter("a")]
 
 
-@case("the master's page shows locks with holders and waiters; the others' lead there")
+@case("the master's page shows locks with holders and waiters, and so do the others")
 def _():
     with Cell(**STEADY) as cell:
         master = cell.start()
@@ -62,9 +62,8 @@ def _():
         assert f"Replica {master.number} master" in section(shown, "Replicas")
         for follower in cell.followers():
             shown = page(follower)
-            assert "follower" in heading(shown), heading(shown)
-            assert f"http://{master.http}/" in links(shown), links(shown)
-            wait_for("the lock", lambda: LOCK in words(page(follower)))
+            assert heading(shown) == "Cell test \u2713 healthy", heading(shown)
+            assert WAITER[:13] in section(shown, "Locks that others wait for")
         assert "?still" in links(page(master))
         still = page(master, "/?still")
         assert all(meta.get("http-equiv") != "refresh" for meta in still.iter("meta"))
@@ -78,12 +77,24 @@ def _():
         one, other = cell.followers()
         one.kill()
         wait_for("a weak cell", lambda: "weak" in heading(page(master)))
-        shown = page(master)
-        repair = section(shown, "What is wrong, and what to do")
-        assert f"lockctl member replace {one.number} " in repair, repair
-        assert f"Replica {one.number} no contact" in section(shown, "Replicas")
+        for shown in (page(master), page(other)):
+            repair = section(shown, "What is wrong, and what to do")
+            assert f"lockctl member replace {one.number} " in repair, repair
+            assert f"Replica {one.number} no contact" in section(shown, "Replicas")
         other.kill()
         wait_for("no master", lambda: "no master" in heading(page(master)))
+
+
+@case("a follower whose master doesn't answer shows what it knows, and leads to the master's page")
+def _():
+    with Cell(**FIRM) as cell:
+        master = cell.start()
+        follower = cell.followers()[0]
+        master.pause()
+        shown = page(follower)
+        master.resume()
+        assert "follower" in heading(shown), heading(shown)
+        assert f"http://{master.http}/" in links(shown), links(shown)
 
 
 @case("before all founders run, the page says that the cell is new, and what it waits for")

@@ -108,6 +108,7 @@ static void the_http_port_is_off_unless_configured(void **state)
     assert_string_equal(config.http.principal, "ops");
     assert_int_equal(config.http.hosts_count, 2);
     assert_string_equal(config.http.hosts[1], "b");
+    assert_true(!config.http.tls.on && config.http.browse == CONFIG_BROWSE_NOBODY);
 }
 
 static void a_byte_order_mark_is_skipped(void **state)
@@ -224,8 +225,17 @@ static const struct {
     {"{" BASE ", \"http\": {\"hosts\": [\"a:80\"]}}", "names of this machine, without ports"},
     {"{" BASE ", \"http\":\n{\"port\": 1}}",
      "f.json:2:2: \"port\" in \"http\" is not a known field; the fields are \"listen\", "
-     "\"principal\" and "
-     "\"hosts\""},
+     "\"principal\", \"hosts\", \"tls\" and \"browse\""},
+    {"{" BASE ", \"http\": {\"browse\": true}}", "\"nobody\", \"identified\" or \"anyone\""},
+    {"{" BASE ", \"http\": {\"listen\": \"a:1\", \"browse\": \"identified\"}}",
+     "only over TLS; add \"tls\""},
+    {"{" BASE ", \"http\": {\"listen\": \"a:1\", \"principal\": \"\"}}", "only over TLS; add \"tls\""},
+    {"{" BASE ", \"http\": {\"listen\": \"a:1\", \"tls\": true}}", "\"tls\", which is missing"},
+    {"{" BASE ", \"tls\": false, \"http\": {\"listen\": \"a:1\",\n\"tls\": {\"cert\": \"c\"}}}",
+     "f.json:2:1: \"tls\" must have \"cert\" and \"key\""},
+    {"{" BASE ", \"http\": {\"listen\": \"a:1\", \"tls\": {\"cert\": \"c\", \"key\": \"k\"}, "
+     "\"principal\": \"\", \"browse\": \"anyone\"}}",
+     "needs a \"principal\""},
     {"{\"cell\": \"a\", \"replica\": 1, \"data_dir\": \"/d\", \"peers\": {}}",
      "\"peers\" must be an object of 1 to 7"},
     {"{\"cell\": \"a\", \"replica\": 1, \"data_dir\": \"/d\", \"peers\": []}",

@@ -72,7 +72,7 @@ static const struct {
     const char *lacks[WORDS];
 } contents[] = {
     {"healthy",
-     {"<title>healthy \xe2\x80\x93 orders", "<header class=\"healthy\">", "All is well",
+     {"<title>healthy \xe2\x80\x93 orders", "<header class=\"healthy\"", "All is well",
       "scheduler-1", "Failures it survives</dt><dd>1 <small>of 1<",
       "title=\"2026-12-13 03:00:00 UTC\">9&#160;days</time> ago", "4,211"},
      {"What is wrong", "no contact", "Quotas"}},

@@ -94,7 +94,7 @@ const char *find_malformed(const char *page)
             next = read_tag(at, open, &depth);
         } else if (*at == '&') {
             next = entity_size(at) > 0 ? at + entity_size(at) : NULL;
-        } else if ((unsigned char)*at < ' ' && *at != '\n') {
+        } else if ((unsigned char)*at < ' ' && *at != '\n' && *at != '\t') {
             next = NULL;
         }
         if (next == NULL) {
