@@ -2,6 +2,7 @@
 """`lockctl history` and `lockctl locks --deadlocks`."""
 
 import contextlib
+import contextlib
 import json
 import re
 import time
@@ -10,7 +11,7 @@ from harness.cell import LOCKCTL, STEADY, Cell, shared_cell
 from harness.holding import ended, lockctl, wait_claims
 from harness.line_proxy import Meddler
 from harness.outcome import fails, ok
-from harness.rpc import Connection
+from harness.rpc import Connection, RpcError
 from harness.sessions import Session
 from harness.tap import case, main, wait_for
 
@@ -95,6 +96,21 @@ def _():
         assert "until the session expired; then closed for 1.5 s" in line, line
         row = rows(cell, "lost")[1]
         assert (row["failed"], row["lock_delay_ms"]) == (True, 1500), row
+
+
+@case("history doesn't count a wait that was given up toward a later grant")
+def _():
+    with shared_cell(1) as cell:
+        holder, late = Session(cell.addresses), Session(cell.addresses)
+        for mode in ("exclusive", "shared"):
+            name = f"/ls/local/given-up-{mode}"
+            token = holder.acquire(name, mode=mode)
+            with contextlib.suppress(RpcError):
+                late.acquire(name, wait_ms=50)
+            if mode == "exclusive":
+                holder.release(name, token)
+            late.acquire(name, mode=mode)
+            assert not any("waited_ms" in row for row in rows(cell, name)), rows(cell, name)
 
 
 def write_many(cell, name, count):

@@ -28,6 +28,7 @@ struct history_row {
     const char *label;             /* The session's label; NULL: not known. */
     struct history_row *held_before; /* GRANTED: the grant before it that has no release yet. */
     bool hidden;                     /* Another row includes this event. */
+    bool was_free;                   /* GRANTED: the session can't have come from the queue. */
 };
 
 struct node_history {
@@ -52,18 +53,22 @@ static bool is_of_lock(const struct lockd_event *event)
            event->change == LOCKD_CONTENDED;
 }
 
+static int compare_locks(const void *a, const void *b)
+{
+    const struct history_row *x = *(struct history_row *const *)a,
+                             *y = *(struct history_row *const *)b;
+    if (x->event->instance != y->event->instance) {
+        return x->event->instance < y->event->instance ? -1 : 1;
+    }
+    return x < y ? -1 : x > y;
+}
+
 static int compare_claims(const void *a, const void *b)
 {
     const struct history_row *x = *(struct history_row *const *)a,
                              *y = *(struct history_row *const *)b;
     const int sessions = strcmp(x->event->session, y->event->session);
-    if (sessions != 0) {
-        return sessions;
-    }
-    if (x->event->instance != y->event->instance) {
-        return x->event->instance < y->event->instance ? -1 : 1;
-    }
-    return x < y ? -1 : x > y;
+    return sessions != 0 ? sessions : compare_locks(a, b);
 }
 
 static uint64_t between_ms(const struct lockd_event *first, const struct lockd_event *last)
@@ -110,6 +115,21 @@ static void join_releases(struct node_history *h)
     }
 }
 
+/* The end of a wait is no event.  But the release that frees a lock without a lock-delay also
+ * grants it to an exclusive waiter, so a later grant follows no wait. */
+static void mark_free_locks(struct node_history *h)
+{
+    qsort((void *)h->claims, h->claims_count, sizeof *h->claims, compare_locks);
+    bool delayed = false; /* A lock-delay has begun since the last grant. */
+    for (size_t i = 1; i < h->claims_count; i++) {
+        const struct lockd_event *before = h->claims[i - 1]->event, *event = h->claims[i]->event;
+        delayed = before->change != LOCKD_GRANTED && (delayed || before->delay_ms > 0);
+        h->claims[i]->was_free = event->mode == LOCKD_EXCLUSIVE && !delayed &&
+                                 before->change == LOCKD_RELEASED &&
+                                 before->revision != event->revision;
+    }
+}
+
 /* Joins the events of each holding, and the wait before it. */
 static void join_claims(struct node_history *h)
 {
@@ -122,14 +142,16 @@ static void join_claims(struct node_history *h)
             h->claims[h->claims_count++] = &h->rows[i];
         }
     }
+    mark_free_locks(h);
     qsort((void *)h->claims, h->claims_count, sizeof *h->claims, compare_claims);
     for (size_t i = 0; i < h->claims_count; i++) {
         struct history_row *row = h->claims[i];
         const struct history_row *before = i > 0 ? h->claims[i - 1] : NULL;
         if (row->event->change == LOCKD_CONTENDED) {
             row->hidden = true;
-        } else if (row->event->change == LOCKD_GRANTED && before != NULL &&
-                   before->event->change == LOCKD_CONTENDED && is_same_claim(before, row)) {
+        } else if (row->event->change == LOCKD_GRANTED && !row->was_free && before != NULL &&
+                   before->event->change == LOCKD_CONTENDED && is_same_claim(before, row) &&
+                   before->event->mode == row->event->mode) {
             row->waited_ms = between_ms(before->event, row->event);
         }
     }
