@@ -57,7 +57,8 @@ page_lib = static_library('page',
 
 # Its other pages, as functions of the replicated state.
 views_lib = static_library('views',
-  'http/views/content.c', 'http/views/deadlocks.c', 'http/views/diff.c', 'http/views/files.c',
+  'http/views/content.c', 'http/views/deadlocks.c', 'http/views/denied.c', 'http/views/diff.c',
+  'http/views/files.c',
   'http/views/group.c', 'http/views/history.c', 'http/views/lock.c', 'http/views/locks.c',
   'http/views/parts.c', 'http/views/sessions.c', 'http/views/timeline.c', 'http/views/view.c',
   include_directories: root, dependencies: jansson,

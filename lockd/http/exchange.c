@@ -129,6 +129,11 @@ const char *http_argument(const struct http_request *request, const char *name)
     return value != NULL ? value : "";
 }
 
+bool http_is_browser(const struct http_request *request)
+{
+    return request->accept != NULL && strstr(request->accept, "text/html") != NULL;
+}
+
 static void copy_trimmed(const char *text, char ret_secret[HTTP_SECRET_MAX])
 {
     static const char blanks[] = " \t\r\n";
@@ -188,6 +193,9 @@ static enum MHD_Result serve(struct http_connection *c, const char *path)
                       "this replica doesn't recognise the host name in the address: use its IP "
                       "address, or add the name to \"hosts\" of \"http\" in its configuration; see "
                       "lockd.conf(5)\n");
+    }
+    if (strstr(c->target, "%00") != NULL) { /* It would end the decoded path or argument. */
+        return refuse(c, MHD_HTTP_BAD_REQUEST, "an address can't contain %00\n");
     }
     c->answer = (struct http_answer){.status = MHD_HTTP_OK, .type = PLAIN_TEXT};
     c->request.tls = c->tunnel != NULL ? tunnel_stream(c->tunnel) : NULL;

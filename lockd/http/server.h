@@ -44,6 +44,8 @@ struct http_request {
 /* The decoded value of an argument in the query; "": it has no value; NULL: it is missing. */
 const char *http_argument(const struct http_request *request, const char *name);
 
+bool http_is_browser(const struct http_request *request); /* It asks for HTML. */
+
 /* Copies the bearer token or the password of the header Authorization, without the blanks around
  * it.  A user name counts if the password is empty.  False: there is none. */
 bool http_secret(const struct http_request *request, char ret_secret[HTTP_SECRET_MAX]);

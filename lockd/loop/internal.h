@@ -258,7 +258,8 @@ void loop_http_expect_stall(struct loop *l);
 bool loop_open_console(struct loop *l);  /* False: out of memory. */
 void loop_close_console(struct loop *l); /* After the HTTP port. */
 
-/* Takes a request of the HTTP port, and answers it later.  False: the console has no such page. */
+/* Takes a request of the HTTP port, and answers it later.  False: the console has no such page,
+ * and the client is no browser. */
 bool loop_console_take(struct loop *l, const struct http_request *request,
                        struct http_answer *answer);
 

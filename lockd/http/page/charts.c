@@ -35,24 +35,27 @@ static void put_microseconds(struct wire_buffer *b, uint64_t us)
 static const struct chart {
     const char *title;
     void (*print)(struct wire_buffer *b, uint64_t value);
+    uint64_t top_min;
     struct {
         const char *name;
         enum trend_series series;
     } lines[LINES];
 } charts[] = {
-    {"Requests", put_rate, {{"reads", TREND_READS}, {"writes", TREND_WRITES}}},
+    {"Requests", put_rate, 20, {{"reads", TREND_READS}, {"writes", TREND_WRITES}}},
     {"Latency",
      put_microseconds,
+     1000,
      {{"mean", TREND_LATENCY_MEAN_US}, {"99&#160;% within", TREND_LATENCY_P99_US}}},
     {"Disk syncs",
      put_microseconds,
+     1000,
      {{"mean", TREND_SYNC_MEAN_US}, {"99&#160;% within", TREND_SYNC_P99_US}}},
 };
 
 /* The top of the scale: 1, 2 or 5 times a power of ten, and no less than any value. */
 static uint64_t top_of(const struct trend *trend, const struct chart *chart)
 {
-    uint64_t most = 2, power = 1;
+    uint64_t most = chart->top_min, power = 1;
     for (uint32_t i = 0; i < trend->count; i++) {
         for (int line = 0; line < LINES; line++) {
             const uint32_t value = trend->samples[i][chart->lines[line].series];
@@ -84,7 +87,7 @@ static void put_line(struct wire_buffer *b, const struct trend *trend, enum tren
 static void put_chart(struct wire_buffer *b, const struct trend *trend, const struct chart *chart)
 {
     const uint64_t top = top_of(trend, chart);
-    wire_printf(b, "<figure>\n<figcaption>%s <small>scale ", chart->title);
+    wire_printf(b, "<figure>\n<figcaption>%s <small>0 to ", chart->title);
     chart->print(b, top);
     wire_printf(b,
                 "</small></figcaption>\n<svg viewBox=\"0 0 %d %d\" preserveAspectRatio=\"none\" "
@@ -95,7 +98,7 @@ static void put_chart(struct wire_buffer *b, const struct trend *trend, const st
         put_line(b, trend, chart->lines[line].series, top);
         HTML(b, "\"/>");
     }
-    HTML(b, "</svg>\n<p>");
+    HTML(b, "</svg>\n<p>Now: ");
     for (int line = 0; line < LINES; line++) {
         const uint32_t latest =
             trend->count == 0 ? TREND_NONE

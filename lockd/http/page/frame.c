@@ -53,7 +53,7 @@ static void put_linked(struct wire_buffer *b, const struct frame *frame, const c
     HTML(b, "<a class=\"name\" dir=\"auto\" href=\"");
     frame_put_url(b, frame, view, path);
     HTML(b, "\">");
-    html_text(b, text);
+    html_name_text(b, text);
     HTML(b, "</a>");
 }
 

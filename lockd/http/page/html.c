@@ -178,22 +178,70 @@ void html_shell_word(struct wire_buffer *b, struct wire_text text)
         wire_append(b, text.data, text.size);
         return;
     }
-    /* Within single quotes, fish takes a backslash for an escape. */
-    if (text.size > 0 && html_is_legible(text, /* lines= */ false) &&
-        memchr(text.data, '\'', text.size) == NULL && memchr(text.data, '\\', text.size) == NULL) {
-        HTML(b, "'");
-        html_text(b, text);
-    } else {
+    if (!html_is_legible(text, /* lines= */ false)) {
         HTML(b, "$'");
         put_encoded(b, text, "\\x");
+        HTML(b, "'");
+        return;
     }
+    /* A backslash stands outside the quotes too, because fish takes it for an escape inside. */
+    size_t from = 0;
     HTML(b, "'");
+    for (size_t at = plain; at < text.size; at++) {
+        if (text.data[at] == '\'' || text.data[at] == '\\') {
+            html_text(b, wire_text_of(text.data + from, at - from));
+            wire_printf(b, "'\\%c'", text.data[at]);
+            from = at + 1;
+        }
+    }
+    html_text(b, wire_text_of(text.data + from, text.size - from));
+    HTML(b, "'");
+}
+
+void html_advice(struct wire_buffer *b, struct wire_text text)
+{
+    while (text.size > 0) {
+        const char *end = text.data + text.size, *open = memchr(text.data, '`', text.size);
+        const char *close = open == NULL ? NULL : memchr(open + 1, '`', (size_t)(end - open - 1));
+        if (close == NULL) {
+            break;
+        }
+        html_text(b, wire_text_of(text.data, (size_t)(open - text.data)));
+        HTML(b, "<kbd>");
+        html_text(b, wire_text_of(open + 1, (size_t)(close - open - 1)));
+        HTML(b, "</kbd>");
+        text = wire_text_of(close + 1, (size_t)(end - close - 1));
+    }
+    html_text(b, text);
+}
+
+static void put_blanks(struct wire_buffer *b, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        HTML(b, "\xe2\x90\xa3"); /* U+2423 */
+    }
+}
+
+void html_name_text(struct wire_buffer *b, struct wire_text text)
+{
+    size_t from = 0, to = text.size;
+    while (from < to && text.data[from] == ' ') {
+        from++;
+    }
+    while (to > from && text.data[to - 1] == ' ') {
+        to--;
+    }
+    put_blanks(b, from);
+    if (to > from) {
+        html_text(b, wire_text_of(text.data + from, to - from));
+    }
+    put_blanks(b, text.size - to);
 }
 
 void html_name(struct wire_buffer *b, struct wire_text text)
 {
     HTML(b, "<bdi class=\"name\">");
-    html_text(b, text);
+    html_name_text(b, text);
     HTML(b, "</bdi>");
 }
 
@@ -213,7 +261,7 @@ void html_bytes(struct wire_buffer *b, uint64_t bytes)
 {
     static const char *const units[] = {"KiB", "MiB", "GiB", "TiB"};
     if (bytes < 1024) {
-        wire_printf(b, "%" PRIu64 BLANK "bytes", bytes);
+        wire_printf(b, "%" PRIu64 BLANK "byte%s", bytes, bytes == 1 ? "" : "s");
         return;
     }
     double amount = (double)bytes / 1024;

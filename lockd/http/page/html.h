@@ -18,7 +18,7 @@
  * Characters that can't be seen, or that would rearrange the line, become "[U+202E]". */
 void html_text(struct wire_buffer *b, struct wire_text text);
 
-/* Like html_text(), but for a pre element: keeps tabs and line feeds, and shows carriage returns. */
+/* Like html_text(), for a pre element: keeps tabs and line feeds, and shows carriage returns. */
 void html_lines(struct wire_buffer *b, struct wire_text text);
 
 /* Whether html_text() would show each character as it is.  With `lines`, tabs and line ends count
@@ -32,8 +32,14 @@ void html_url_text(struct wire_buffer *b, struct wire_text text);
  * else. */
 void html_shell_word(struct wire_buffer *b, struct wire_text text);
 
-/* The same as html_text(), as an element.  It breaks or scrolls if it is long, and its direction
- * affects nothing around it. */
+/* Like html_text(), for lockd's own messages, which have commands in backticks. */
+void html_advice(struct wire_buffer *b, struct wire_text text);
+
+/* Like html_text(), but also shows the blanks at both ends. */
+void html_name_text(struct wire_buffer *b, struct wire_text text);
+
+/* The same as an element.  It breaks or scrolls if it is long, and its direction affects
+ * nothing around it. */
 void html_name(struct wire_buffer *b, struct wire_text text);
 
 /* "12,345" */

@@ -98,9 +98,13 @@ static void put_master_link(struct wire_buffer *b, const struct page *page)
 
 /* What the master's verdict means for the operator, in one sentence.  NULL: the summary says
  * it. */
-static const char *meaning_of(const struct wire_status *status, enum health_verdict verdict)
+static const char *meaning_of(const struct wire_status *status, const struct health *health)
 {
+    const enum health_verdict verdict = health->verdict;
     const bool spare = status->survives > 0;
+    if (verdict == HEALTH_HEALTHY && health->group_count > 0) {
+        return "This cell is well, but its group needs a look.";
+    }
     if (verdict == HEALTH_HEALTHY) {
         return spare ? "All is well." : "All is well, but there is no spare replica.";
     }
@@ -126,7 +130,7 @@ static void put_verdict(struct wire_buffer *b, const struct page *page,
     html_name(b, page->status->cell);
     wire_printf(b, "</small> <span aria-hidden=\"true\">%s</span> %s</h1>\n", look->sign,
                 health_word(health->verdict));
-    const char *meaning = meaning_of(page->status, health->verdict);
+    const char *meaning = meaning_of(page->status, health);
     if (meaning != NULL) {
         wire_printf(b, "<p class=\"meaning\">%s</p>\n", meaning);
     }
@@ -163,7 +167,7 @@ void page_put_finding(struct wire_buffer *b, const struct health_finding *findin
     if (finding->replica != 0) {
         wire_printf(b, "<strong>Replica %" PRIu64 "</strong> ", finding->replica);
     }
-    html_text(b, wire_text_of(text.data, end));
+    html_advice(b, wire_text_of(text.data, end));
     if (finding->command != 0) {
         HTML(b, "<code>");
         html_text(b, wire_text_of(text.data + end, text.size - end));

@@ -25,7 +25,7 @@ enum {
 };
 
 /* The bytes at the start suffice to tell text from binary data. */
-static bool is_text(struct bytes content)
+bool content_is_text(struct bytes content)
 {
     enum { SAMPLE = 4096 };
     for (size_t i = 0; i < min_of(content.size, SAMPLE); i++) {
@@ -189,7 +189,7 @@ static void put_text(struct wire_buffer *b, struct bytes content)
 void content_put_excerpt(struct wire_buffer *b, struct bytes content, size_t size_max)
 {
     size_t shown = size_max / HEX_LINE;
-    if (is_text(content)) {
+    if (content_is_text(content)) {
         shown = wire_clip(text_of(content), size_max);
         put_text(b, bytes_of(content.data, shown));
     } else {
@@ -232,7 +232,7 @@ void content_put_section(struct view *v, struct wire_buffer *b, struct bytes con
     const bool checked = wants_json && content.size <= JSON_CHECKED_MAX;
     const bool malformed = checked && !is_json(content, &error);
     const unsigned form = show != AUTOMATIC       ? show
-                          : !is_text(content)     ? AS_HEX
+                          : !content_is_text(content)     ? AS_HEX
                           : checked && !malformed ? AS_JSON
                                                   : AS_TEXT;
     HTML(b, "<section>\n<div class=\"bar\"><h2>Content</h2><div class=\"tabs\">");

@@ -253,9 +253,9 @@ static void put_cycle(const struct view *v, struct wire_buffer *b, const struct 
         HTML(b, "<p class=\"more\">These are the first of them.</p>\n");
     }
     HTML(b, "<dl class=\"commands\">");
-    put_session_command(b, "End one of the sessions, and make all jobs lock in the same order",
-                        "sessions end", first);
-    end_commands(b);
+    put_end_command(v, b, "To break the cycle", first);
+    HTML(b, "</dl>\n<p class=\"more\">To prevent it, make all jobs take their locks in the same "
+            "order.</p>\n</section>\n");
 }
 
 static void print(struct view *v, struct wire_buffer *b)

@@ -5,6 +5,8 @@
  */
 #include "lockd/http/views/internal.h"
 
+#include "lease/api/group_map.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -19,7 +21,7 @@ static void put_child(const struct view *v, struct wire_buffer *b, const struct 
     wire_append(b, "/", v->name.size > 0);
     html_url_text(b, text_of(child->name));
     HTML(b, "\"><bdi>");
-    html_text(b, text_of(child->name));
+    html_name_text(b, text_of(child->name));
     wire_printf(b, "</bdi>%s</a>%s%s</th><td>", is_directory ? "/" : "",
                 stat->lock_token != 0 ? " <span class=\"tag\">locked</span>" : "",
                 stat->ephemeral ? " <span class=\"tag\">ephemeral</span>" : "");
@@ -76,7 +78,7 @@ static void put_children(const struct view *v, struct wire_buffer *b, uint64_t t
     HTML(b, "</section>\n");
 }
 
-/* A search with a slash names a node: below this directory or, with one in front, from the root. */
+/* Goes to the path that was entered: from this directory or, with a slash in front, from the root. */
 static void redirect(struct view *v)
 {
     struct wire_text path = frame_path_of(v->typed);
@@ -119,9 +121,9 @@ static void put_details(struct wire_buffer *b, const struct lease_stat *stat,
     if (origin->ttl_ms > 0) {
         begin_fact(b, "Time to live");
         html_duration(b, origin->ttl_ms);
-        HTML(b, " <small>at most ");
+        HTML(b, " <small>(at most ");
         html_duration(b, origin->ttl_left_ms);
-        HTML(b, " left</small>");
+        HTML(b, " left)</small>");
         end_fact(b);
     }
     put_number_fact(b, "Revision", stat->revision);
@@ -223,7 +225,10 @@ static void put_commands(const struct view *v, struct wire_buffer *b, const stru
         put_node_command(b, "Follow its changes", "watch", v->name, "");
     } else {
         put_node_command(b, "Follow all changes below it", "watch -r", v->name, "");
-        put_node_command(b, "Give a principal access", "acl grant", v->name, " PRINCIPAL");
+    }
+    if (stat->kind == LEASE_DIRECTORY && group_is_sharded(group_top(v->name))) {
+        put_node_command(b, "Let a principal read everything in it", "acl grant --read-only",
+                         v->name, " PRINCIPAL");
     }
     end_commands(b);
 }
@@ -249,7 +254,8 @@ static void print(struct view *v, struct wire_buffer *b)
     uint64_t offset = 0;
     if (lease_get(v->source->state, v->name, &stat, &content) != LEASE_OK) {
         view_refuse(v, 404, "There is no such file or directory",
-                    "If it was deleted lately, its history shows when, and by whom.");
+                    "If it was deleted lately, its history shows when, and by whom. Names in these "
+                    "addresses don't begin with <code>/ls/CELL/</code>.");
         return;
     }
     if (files->show == CONTENT_DOWNLOAD) {
@@ -278,6 +284,15 @@ static void print(struct view *v, struct wire_buffer *b)
     put_commands(v, b, &stat);
 }
 
+static void print_denied(struct view *v, struct wire_buffer *b)
+{
+    if (v->typed.size > 0) {
+        redirect(v);
+    } else {
+        denied_put_readable(v, b);
+    }
+}
+
 const struct view_type files_view = {.prefix = "/files/",
                                      .title = "Files",
                                      .tab = FRAME_FILES,
@@ -285,4 +300,5 @@ const struct view_type files_view = {.prefix = "/files/",
                                      .names_node = true,
                                      .own_size = sizeof(struct files),
                                      .begin = begin,
-                                     .print = print};
+                                     .print = print,
+                                     .print_denied = print_denied};

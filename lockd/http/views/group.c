@@ -72,23 +72,41 @@ static void put_cell_name(const struct view *v, struct wire_buffer *b, uint64_t 
     }
 }
 
+static void put_onward_link(const struct view *v, struct wire_buffer *b, struct wire_text console)
+{
+    const bool has_revision = v->url.revision[0] != '\0';
+    HTML(b, "<p><a class=\"go\" href=\"");
+    html_text(b, console);
+    wire_printf(b, "%s", v->type->prefix + 1);
+    html_url_text(b, text_of(v->name));
+    if (has_revision || v->url.show[0] != '\0') {
+        wire_printf(b, "?%s=", has_revision ? "revision" : "show");
+        html_url_text(b, wire_word(has_revision ? v->url.revision : v->url.show));
+    }
+    HTML(b, "\">Open it there</a></p>\n");
+}
+
 void group_put_elsewhere(const struct view *v, struct wire_buffer *b)
 {
-    const struct group_map *map = lease_group_map(v->source->state);
-    const struct group_cell *cell = map == NULL ? NULL : group_cell_by_id(map, v->needs.cell);
+    const struct view_cell *answer = answer_of(v, v->needs.cell);
     put_node_heading(v, b);
     HTML(b, "<section>\n<h2>This name belongs to another cell</h2>\n<p>If it exists, it is stored "
             "in ");
     put_cell_name(v, b, v->needs.cell);
-    HTML(b, ".</p>\n");
-    if (cell != NULL && answer_of(v, cell->id)->console.size > 0) {
-        HTML(b, "<p class=\"onward\">");
-        put_link(v, b, cell, v->type->prefix + 1, v->name, bytes_of("Open it there", 13));
-        HTML(b, "</p>\n");
+    wire_printf(b, ".%s</p>\n",
+                answer->status == NULL      ? " No master of that cell answers this replica."
+                : answer->console.size == 0 ? " Its master has no console that you could open."
+                                            : "");
+    if (answer->console.size > 0) {
+        put_onward_link(v, b, answer->console);
     }
     HTML(b, "</section>\n");
     begin_commands(b);
-    put_node_command(b, "lockctl finds the cell by itself", "stat", v->name, "");
+    if (answer->status == NULL) {
+        put_command(b, "Check the whole group", "health --group");
+    } else {
+        put_node_command(b, "lockctl finds the cell by itself", "stat", v->name, "");
+    }
     end_commands(b);
 }
 
@@ -122,7 +140,7 @@ static void put_cell(const struct view *v, struct wire_buffer *b, const struct g
                 is_own(v, cell) ? "this cell, " : "", is_root ? "root cell, " : "", cell->weight);
     for (struct bytes rest = cell->endpoints; rest.size > 0;) {
         html_text(b, text_of(group_cut(&rest, ',')));
-        HTML(b, " ");
+        wire_printf(b, "%s", rest.size > 0 ? ", " : "");
     }
     HTML(b, "</small></th>");
     put_count_cell(b, report != NULL, report != NULL ? report->names_count : 0);
@@ -144,7 +162,7 @@ static void put_findings(const struct view *v, struct wire_buffer *b, const stru
     HTML(b, "</h2>\n<ul>\n");
     if (answer->trouble.size > 0) {
         HTML(b, "<li>");
-        html_text(b, answer->trouble);
+        html_advice(b, answer->trouble);
         HTML(b, "</li>\n");
     } else if (silent) {
         HTML(b, "<li>no master of this cell answers; to see what its replicas report: "
@@ -159,34 +177,47 @@ static void put_findings(const struct view *v, struct wire_buffer *b, const stru
 static void put_cells(const struct view *v, struct wire_buffer *b, const struct group_map *map)
 {
     struct wire_buffer findings = {.data = NULL};
-    HTML(b, "<section>\n<h2>Cells</h2>\n");
-    begin_table(b, "cells", "Cell|Top-level names|Files and directories|Locks held|");
+    struct wire_buffer rows = {.data = NULL};
+    uint32_t silent = 0, weak = 0;
     for (uint32_t i = 0; i < map->cells_count; i++) {
         const struct wire_status *status = status_of(v, &map->cells[i]);
         struct health health = {.count = 0};
         if (status != NULL) {
             health_judge_replica(&health, status);
         }
-        put_cell(v, b, &map->cells[i], /* is_root= */ i == 0, &health);
+        silent += status == NULL;
+        weak += status != NULL && health.verdict != HEALTH_HEALTHY;
+        put_cell(v, &rows, &map->cells[i], /* is_root= */ i == 0, &health);
         put_findings(v, &findings, &map->cells[i], &health);
         health_free(&health);
     }
+    wire_printf(b, "<p class=\"verdict %s</p>\n<section>\n<h2>Cells</h2>\n",
+                silent > 0 ? "down\">Not all cells answer. This page lacks their names, moves and "
+                             "reservations."
+                : weak > 0 ? "weak\">All cells answer, but not all are healthy."
+                           : "healthy\">All cells are healthy.");
+    begin_table(b, "cells", "Cell|Top-level names|Files and directories|Locks held|");
+    wire_append(b, rows.data, rows.size);
     end_table(b);
     HTML(b, "</section>\n");
     wire_append(b, findings.data, findings.size);
+    b->failed |= rows.failed || findings.failed;
+    wire_buffer_free(&rows);
     wire_buffer_free(&findings);
 }
 
 /* --------------------------------------------------- moves and reservations */
 
-static void put_move(struct view *v, struct bytes name, uint64_t from, uint64_t to, const char *phase)
+/* `name` is empty for moves that are only announced, because cells report just their `count`. */
+static void put_move(struct view *v, struct bytes name, uint32_t count, uint64_t from, uint64_t to,
+                     const char *phase)
 {
     struct wire_buffer *b = &v->rows;
     HTML(b, "<tr><th scope=\"row\">");
     if (name.size > 0 && view_may_read(v, bytes_of("", 0))) {
         frame_put_node(b, v->frame, "files/", text_of(name));
     } else {
-        wire_printf(b, "%s", name.size > 0 ? "a directory" : "directories");
+        wire_printf(b, "<small>%" PRIu32 " name%s</small>", count, count == 1 ? "" : "s");
     }
     HTML(b, "</th><td>");
     put_cell_name(v, b, from);
@@ -201,14 +232,15 @@ static void put_moves(struct view *v, struct wire_buffer *b)
     for (uint32_t i = 0; i < v->source->cells_count; i++) {
         const struct group_report *r = v->source->cells[i].report;
         if (r != NULL && r->outgoing.phase != GROUP_IDLE) {
-            put_move(v, r->outgoing.name, r->cell, r->outgoing.peer,
+            put_move(v, r->outgoing.name, 1, r->cell, r->outgoing.peer,
                      r->outgoing.phase == GROUP_PENDING ? "frozen: its writes are paused"
                                                         : "given to the new cell");
         } else if (r != NULL && r->announced_count > 0) {
-            put_move(v, bytes_of(NULL, 0), r->cell, r->announced_to, "announced to their holders");
+            put_move(v, bytes_of(NULL, 0), r->announced_count, r->cell, r->announced_to,
+                     "announced: waits until the holders have sessions in the new cell");
         }
         if (r != NULL && r->incoming.phase != GROUP_IDLE) {
-            put_move(v, r->incoming.name, r->incoming.peer, r->cell,
+            put_move(v, r->incoming.name, 1, r->incoming.peer, r->cell,
                      r->incoming.phase == GROUP_PENDING ? "being received" : "received");
         }
     }

@@ -80,12 +80,15 @@ static void put_contents(const struct view *v, struct wire_buffer *b, struct lea
         return;
     }
     lease_history_fetch_old(v->source->state, &event);
-    const bool has_diff = event.change == LEASE_WRITTEN && event.has_content && event.has_old;
+    const bool has_both = event.change == LEASE_WRITTEN && event.has_content && event.has_old;
+    const bool has_diff = has_both && content_is_text(event.old) && content_is_text(event.content);
     const struct bytes content = writes ? event.content : event.old;
-    if (has_diff && bytes_equal(event.old, event.content)) {
+    if (has_both && bytes_equal(event.old, event.content)) {
         put_note(b, "The content is the same as before.");
     } else if (has_diff) {
         diff_put(b, event.old, event.content);
+    } else if (has_both) {
+        put_note(b, "Binary contents have no diff, so this is the new content:");
     } else if (writes ? !event.has_content : !event.has_old) {
         put_note(b, "The history keeps no content above 4&#160;KiB.");
     } else if (event.change == LEASE_WRITTEN) {
@@ -197,6 +200,9 @@ void history_put_reach(const struct view *v, struct wire_buffer *b)
     const uint64_t floor = lease_history_floor(state);
     struct lease_history_place place = lease_history_seek(state, floor);
     struct lease_event oldest;
+    if (v->frame->in_group) {
+        put_note(b, "When a name moves to another cell, its history stays behind.");
+    }
     if (floor > 0 && lease_history_next(state, &place, &oldest)) {
         HTML(b, "<p><small>The cell's history goes back ");
         put_age(v, b, oldest.wall_ms);
@@ -231,7 +237,7 @@ static void print(struct view *v, struct wire_buffer *b)
                  h->revision == 0 && h->filter == SHOWS_LOCKS);
     HTML(b, "</div></div>\n");
     if (v->rows_count == 0) {
-        wire_printf(b, "<p>%s history has no such change that you may see.</p>\n",
+        wire_printf(b, "<p>%s history has no such change, or none that you may see.</p>\n",
                     v->more ? "This part of the" : "The");
     } else {
         HTML(b, "<ol class=\"changes\">\n");

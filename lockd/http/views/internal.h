@@ -5,6 +5,7 @@
  *     view.c       the table of views, and the document around them
  *     parts.c      what several views have: headings, forms, pagers, commands
  *     files.c      a file or directory           content.c   its content, as text, JSON or hex
+ *     denied.c     what the visitor may read below a directory that it may not read
  *     history.c    its changes                   diff.c      the difference of two contents
  *     locks.c      all locks                     deadlocks.c the cycles among them
  *     lock.c       one lock                      timeline.c  its holders and waiters over time
@@ -37,6 +38,8 @@ struct view_type {
     bool (*search)(struct view *v); /* As view_search(). */
     void (*end)(struct view *v);
     void (*print)(struct view *v, struct wire_buffer *b);
+    /* Follows the explanation that the visitor may not read the node.  May be NULL. */
+    void (*print_denied)(struct view *v, struct wire_buffer *b);
 };
 
 extern const struct view_type files_view, history_view, locks_view, lock_view, deadlocks_view,
@@ -128,13 +131,14 @@ void put_age(const struct view *v, struct wire_buffer *b, uint64_t wall_ms);
 /* A session in the history, which may have ended. */
 void put_past_session(const struct view *v, struct wire_buffer *b, uint64_t session);
 
-/* The section with lockctl commands.  Each is `before`, then the name or the id, then `after`. */
+/* The section with lockctl commands.  A node's is `before`, then the name, then `after`. */
 void begin_commands(struct wire_buffer *b);
 void put_command(struct wire_buffer *b, const char *purpose, const char *command);
 void put_node_command(struct wire_buffer *b, const char *purpose, const char *before,
                       struct bytes path, const char *after);
-void put_session_command(struct wire_buffer *b, const char *purpose, const char *before,
-                         uint64_t session);
+/* Appends nothing if the session has ended, or an operator has ended it. */
+void put_end_command(const struct view *v, struct wire_buffer *b, const char *when,
+                     uint64_t session);
 void end_commands(struct wire_buffer *b);
 
 /* In a group: says that the list has only the `things` of this cell. */
@@ -147,7 +151,11 @@ extern const char *const content_forms[];
 enum { CONTENT_DOWNLOAD = 4 };
 void content_put_section(struct view *v, struct wire_buffer *b, struct bytes content,
                          unsigned show, uint64_t offset);
+bool content_is_text(struct bytes content);
 void content_put_excerpt(struct wire_buffer *b, struct bytes content, size_t size_max);
+
+/* denied.c */
+void denied_put_readable(struct view *v, struct wire_buffer *b);
 
 /* diff.c.  Both contents have at most LEASE_EVENT_CONTENT_MAX bytes. */
 void diff_put(struct wire_buffer *b, struct bytes old, struct bytes new);

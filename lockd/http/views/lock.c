@@ -9,7 +9,6 @@
 #include "paxos/base/min_max.h"
 
 enum {
-    TURNS_SHOWN = 30,
     VALUE_SHOWN = 4096,
     HANDLES_CHECKED = 256, /* Of one session on the lock. */
 };
@@ -25,8 +24,12 @@ struct lock_page {
 static void put_claim(const struct view *v, struct wire_buffer *b, const struct lease_claim *claim,
                       uint64_t position)
 {
+    struct lease_session session;
     HTML(b, "<tr><th scope=\"row\">");
     locks_put_claimant(v, b, claim);
+    if (lease_session_get(v->source->state, claim->session, &session) && session.ending) {
+        HTML(b, " <span class=\"tag weak\">ended by an operator</span>");
+    }
     frame_put_principal(b, text_of(claim->principal));
     if (claim->held) {
         wire_printf(b, "</th><td><b>holds it</b> <small>token %" PRIu64 "</small>", claim->token);
@@ -156,7 +159,7 @@ static void put_turn(const struct view *v, struct wire_buffer *b, const struct t
                      struct axis axis)
 {
     static const char *const outcomes[] = {[TURN_WAITS] = "still waits",
-                                           [TURN_GAVE_UP] = "gave up",
+                                           [TURN_GAVE_UP] = "left the queue",
                                            [TURN_HOLDS] = "still holds it",
                                            [TURN_RELEASED] = "released",
                                            [TURN_LOST] = "<strong>session expired</strong>"};
@@ -214,16 +217,10 @@ static void put_timeline(struct view *v, struct wire_buffer *b)
     (void)lease_claims(v->source->state, v->name, /* skip= */ 0, TIMELINE_CLAIMS, claims, &count,
                        &more);
     timeline_finish(t, claims, count, still_waits, v);
-    /* Of a long queue, the turns to show are those at its head. */
-    uint32_t first = 0;
-    while (first + TURNS_SHOWN < t->turns_count && first + TURNS_SHOWN / 2 < t->turns_count &&
-           t->turns[first + TURNS_SHOWN / 2].state == TURN_WAITS) {
-        first++;
-    }
-    const uint32_t shown = (uint32_t)min_of(t->turns_count - first, TURNS_SHOWN);
-    const struct axis axis = axis_of(t->turns + first, shown, v->source->now_ms);
+    const bool shortened = timeline_shorten(t) || t->events_count == TIMELINE_EVENTS;
+    const struct axis axis = axis_of(t->turns, t->turns_count, v->source->now_ms);
     HTML(b, "<section>\n<h2>Timeline</h2>\n");
-    if (shown == 0) {
+    if (t->turns_count == 0) {
         HTML(b, "<p>The recent history has no holder of this lock.</p>\n");
         history_put_reach(v, b);
         HTML(b, "</section>\n");
@@ -242,11 +239,11 @@ static void put_timeline(struct view *v, struct wire_buffer *b)
         HTML(b, " later");
     }
     HTML(b, "</span></span></th></tr></thead>\n<tbody>\n");
-    for (uint32_t i = first; i < first + shown; i++) {
+    for (uint32_t i = 0; i < t->turns_count; i++) {
         put_turn(v, b, &t->turns[i], axis);
     }
     end_table(b);
-    HTML(b, "<p class=\"pager\"><a href=\"");
+    wire_printf(b, "<p class=\"more\">%s<a href=\"", shortened ? "Some turns are left out. " : "");
     frame_put_url(b, v->frame, "history/", text_of(v->name));
     HTML(b, "?show=locks\">All events of this lock</a></p>\n</section>\n");
 }
@@ -292,8 +289,8 @@ static void print(struct view *v, struct wire_buffer *b)
     put_timeline(v, b);
     begin_commands(b);
     if (claimed && node.lock.has_holder && !node.lock.holder.delayed) {
-        put_session_command(b, "If the holder hangs, end its session. It loses all its locks.",
-                            "sessions end", node.lock.holder.session);
+        put_end_command(v, b, node.lock.held > 1 ? "If the oldest holder hangs" : "If the holder hangs",
+                        node.lock.holder.session);
     }
     put_node_command(b, "Print the holders and the queue", "locks", v->name, "");
     end_commands(b);

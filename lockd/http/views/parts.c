@@ -21,13 +21,13 @@ static void put_breadcrumbs(const struct view *v, struct wire_buffer *b)
     while (rest.size > 0) {
         frame_begin_link(b, v->frame, "files/", wire_text_of((const char *)v->name.data, through));
         HTML(b, "<bdi>");
-        html_text(b, part);
+        html_name_text(b, part);
         HTML(b, "</bdi></a><span>/</span>");
         part = text_of(group_cut(&rest, '/'));
         through = (size_t)(part.data - (const char *)v->name.data) + part.size;
     }
     HTML(b, "<bdi>");
-    html_text(b, part);
+    html_name_text(b, part);
     HTML(b, "</bdi></h1>\n");
 }
 
@@ -220,11 +220,18 @@ void put_node_command(struct wire_buffer *b, const char *purpose, const char *be
     wire_printf(b, "%s</code></dd>\n", after);
 }
 
-void put_session_command(struct wire_buffer *b, const char *purpose, const char *before,
-                         uint64_t session)
+void put_end_command(const struct view *v, struct wire_buffer *b, const char *when,
+                     uint64_t session)
 {
-    begin_command(b, purpose, before);
-    wire_printf(b, " %016" PRIx64 "</code></dd>\n", session);
+    struct lease_session found;
+    if (lease_session_get(v->source->state, session, &found) && !found.ending) {
+        wire_printf(b, "<dt>%s, end ", when);
+        put_past_session(v, b, session);
+        wire_printf(b,
+                    ", which loses all its locks</dt><dd><code class=\"command\">lockctl sessions "
+                    "end %016" PRIx64 "</code></dd>\n",
+                    session);
+    }
 }
 
 void end_commands(struct wire_buffer *b)

@@ -48,7 +48,7 @@ static void put_lease(struct wire_buffer *b, const struct lease_session *session
         html_duration(b, left_ms);
         wire_printf(b, "%s", overdue ? "</strong>" : "");
     }
-    HTML(b, " <small>of ");
+    wire_printf(b, " <small>%s ", left_ms == WIRE_ANY ? "the lease is" : "of");
     html_duration(b, session->lease_ms);
     wire_printf(b, "%s</small>", session->ending ? ", ended by an operator"
                                  : overdue       ? ", renewal overdue"
@@ -145,7 +145,7 @@ static bool search_list(struct view *v)
 static void put_list(const struct view *v, struct wire_buffer *b)
 {
     const struct sessions *all = v->own;
-    begin_table(b, "sessions", "Session|Lease left|Holds|Awaits|");
+    begin_table(b, "clients", "Session|Lease left|Holds|Awaits|");
     for (uint32_t i = 0; i < v->needs.sessions_count; i++) {
         struct lease_session session;
         if (sessions_find(v, all->ids[i], &session)) {
@@ -313,8 +313,8 @@ static void print_one(struct view *v, struct wire_buffer *b)
     put_claims(v, b, &session, /* held= */ false);
     put_open_nodes(v, b, &session);
     begin_commands(b);
-    put_session_command(b, "If the client hangs, end its session. It loses all its locks.",
-                        "sessions end", session.id);
+    put_end_command(v, b, "If its client hangs", session.id);
+    put_command(b, "List all sessions", "sessions");
     end_commands(b);
 }
 

@@ -32,6 +32,7 @@ bool timeline_add(struct timeline *t, const struct lease_event *event)
                                  .wall_ms = event->wall_ms,
                                  .delays = event->delay_ms > 0,
                                  .turn = turn_of(event->session, event->token, event->principal)};
+    e->turn.mode = event->mode;
     e->turn.state = event->failed ? TURN_LOST : TURN_RELEASED;
     return true;
 }
@@ -44,41 +45,37 @@ static uint32_t find(const struct timeline *t, uint32_t from, enum lease_change 
     for (; from < t->events_count; from++) {
         const struct timeline_event *e = &t->events[from];
         if (!e->matched && e->change == change && e->turn.session == turn->session &&
-            (change == LEASE_CONTENDED || e->turn.token == turn->token)) {
+            (change == LEASE_CONTENDED ? e->turn.mode == turn->mode : e->turn.token == turn->token)) {
             break;
         }
     }
     return from;
 }
 
-/* A waiter is granted the lock by the command that frees it.  Only the end of a lock-delay or of
- * another wait does that without an event. */
-static bool came_from_queue(const struct timeline *t, uint32_t grant)
-{
-    const struct timeline_event *before = &t->events[grant + 1];
-    return grant + 1 < t->events_count && (before->revision == t->events[grant].revision ||
-                                           before->change == LEASE_CONTENDED || before->delays);
-}
-
-/* Gives each grant the time of its wait.  Waits from the event `oldest_wait` on are unmatched. */
+/* Gives each grant the time of its wait.  Waits from the event `oldest_wait` on are unmatched.
+ *
+ * A waiter is granted the lock by the command that frees it, so both events have the same revision.
+ * Only the end of a lock-delay or of another wait frees it without an event. */
 static void match_waits(struct timeline *t, uint32_t oldest_wait)
 {
     for (uint32_t i = 0; i < t->events_count; i++) {
         struct timeline_event *e = &t->events[i];
+        const struct timeline_event *before = i + 1 < t->events_count ? e + 1 : NULL;
         if (e->change != LEASE_GRANTED) {
             continue;
         }
+        const bool waited = before != NULL && before->revision == e->revision;
+        const bool may_have_waited =
+            waited || (before != NULL && (before->change == LEASE_CONTENDED || before->delays));
+        const uint32_t wait = find(t, i > oldest_wait ? i : oldest_wait, LEASE_CONTENDED, &e->turn);
         e->turn.granted_ms = e->wall_ms;
         e->turn.state = TURN_HOLDS;
-        if (!came_from_queue(t, i)) {
-            e->turn.asked_ms = i + 1 < TIMELINE_EVENTS ? e->wall_ms : 0;
-            continue;
-        }
-        const uint32_t wait = find(t, i > oldest_wait ? i : oldest_wait, LEASE_CONTENDED, &e->turn);
-        if (wait < t->events_count) {
+        if (may_have_waited && wait < t->events_count) {
             t->events[wait].matched = true;
             e->turn.asked_ms = t->events[wait].wall_ms;
             oldest_wait = wait;
+        } else if (!waited && i + 1 < TIMELINE_EVENTS) {
+            e->turn.asked_ms = e->wall_ms;
         }
     }
 }
@@ -161,4 +158,25 @@ void timeline_finish(struct timeline *t, const struct lease_claim *claims, uint3
             add_claim(t, &claims[i]);
         }
     }
+}
+
+bool timeline_shorten(struct timeline *t)
+{
+    const uint32_t count = t->turns_count;
+    uint32_t holders = 0, waiters = 0, gave_up = 0, past = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        holders += t->turns[i].state == TURN_HOLDS;
+        waiters += t->turns[i].state == TURN_WAITS;
+    }
+    t->turns_count = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct timeline_turn *turn = &t->turns[i];
+        if (turn->state == TURN_HOLDS     ? holders-- <= TIMELINE_HOLDERS
+            : turn->state == TURN_WAITS   ? waiters-- <= TIMELINE_WAITERS
+            : turn->state == TURN_GAVE_UP ? ++gave_up <= TIMELINE_GAVE_UP
+                                          : ++past <= TIMELINE_PAST) {
+            t->turns[t->turns_count++] = *turn;
+        }
+    }
+    return t->turns_count < count;
 }

@@ -13,11 +13,15 @@
 
 enum { TIMELINE_EVENTS = 120, TIMELINE_CLAIMS = 30, TIMELINE_TURNS = TIMELINE_EVENTS + TIMELINE_CLAIMS };
 
+/* How many turns timeline_shorten() keeps. */
+enum { TIMELINE_HOLDERS = 10, TIMELINE_WAITERS = 10, TIMELINE_GAVE_UP = 5, TIMELINE_PAST = 20 };
+
 /* One session's turn at the lock.  A time of 0 isn't known. */
 struct timeline_turn {
     uint64_t session, token;
     uint64_t asked_ms, granted_ms, ended_ms;
     enum { TURN_WAITS, TURN_GAVE_UP, TURN_HOLDS, TURN_RELEASED, TURN_LOST } state;
+    enum lease_mode mode;
     uint8_t principal_size;
     uint8_t principal[LEASE_PRINCIPAL_MAX];
 };
@@ -44,5 +48,9 @@ bool timeline_add(struct timeline *t, const struct lease_event *event);
 void timeline_finish(struct timeline *t, const struct lease_claim *claims, uint32_t count,
                      bool (*still_waits)(void *context, uint64_t session, uint64_t since_ms),
                      void *context);
+
+/* Keeps the oldest holders and waiters, and the newest of the turns that are over.  So clients that
+ * retry can't displace the holder for which they wait.  Returns true if it has dropped any. */
+bool timeline_shorten(struct timeline *t);
 
 #endif

@@ -164,8 +164,8 @@ static bool admit_node(struct view *v)
     if (lease_path_check(v->name) != LEASE_OK) {
         view_refuse(v, 400, "This name isn't valid",
                     "A name consists of up to 64 parts with single slashes between them. Each part "
-                    "is up to 255 bytes of UTF-8 without control characters, and the whole name up "
-                    "to 1,024.");
+                    "is up to 255 bytes of UTF-8 without control characters, and isn't "
+                    "<code>.</code> or <code>..</code>. The whole name has up to 1,024 bytes.");
         return false;
     }
     v->result.has_path = true;
@@ -344,6 +344,9 @@ static void put_main(struct view *v, struct wire_buffer *b)
         wire_printf(b, "<h1>%s</h1>\n", v->type->title);
     }
     put_refusal(b, v->heading, v->refusal);
+    if (v->result.status == 403 && v->type->print_denied != NULL) {
+        v->type->print_denied(v, b);
+    }
 }
 
 struct view_result view_print(struct view *v, const struct view_source *source,

@@ -193,7 +193,8 @@ bool loop_console_take(struct loop *l, const struct http_request *request,
 {
     struct console *c = l->console;
     const bool has_view = view_exists(request->path);
-    if (!has_view && strcmp(request->path, "/") != 0 && strcmp(request->path, CONSOLE_SIGN_IN) != 0) {
+    if (!has_view && strcmp(request->path, "/") != 0 &&
+        strcmp(request->path, CONSOLE_SIGN_IN) != 0 && !http_is_browser(request)) {
         return false;
     }
     struct visit *visit = calloc(1, sizeof *visit);

@@ -89,6 +89,8 @@ void visitor_audit(const struct visit *visit, const struct view_result *result);
 
 /* ------------------------------------------------------------------ pages.c */
 
+struct frame pages_frame(const struct visit *visit);
+
 /* Searches until the time `until_us`.  Returns false when the search is complete. */
 bool pages_search(struct visit *visit, uint64_t until_us);
 struct view_needs pages_needs(const struct visit *visit);

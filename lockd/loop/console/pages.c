@@ -89,7 +89,7 @@ static const char *master_url(const struct visit *visit, paxos_id master, char r
 
 /* ------------------------------------------------------------------- search */
 
-static struct frame frame_of(const struct visit *visit)
+struct frame pages_frame(const struct visit *visit)
 {
     const struct loop *l = visit->console->loop;
     struct frame frame = {.nonce = visit->answer->nonce,
@@ -115,7 +115,7 @@ static struct view_source source_of(const struct visit *visit, struct service_vi
     return (struct view_source){.state = service_state(service),
                                 .reader = service_reader(ret_viewer),
                                 .is_operator = ret_viewer->is_operator,
-                                .frame = frame_of(visit),
+                                .frame = pages_frame(visit),
                                 .now_ms = clock_wall_ms()};
 }
 
@@ -166,7 +166,7 @@ static void print_overview(struct visit *visit, const struct wire_status *own,
     const struct loop *l = visit->console->loop;
     char url[LOOP_URL_MAX];
     const struct page page = {
-        .frame = frame_of(visit),
+        .frame = pages_frame(visit),
         .status = briefing->status,
         .overview = briefing->overview,
         .trend = &briefing->trend,
@@ -244,7 +244,7 @@ void pages_print(struct visit *visit)
         print_with_status(visit);
         return;
     }
-    const struct frame frame = frame_of(visit);
+    const struct frame frame = pages_frame(visit);
     view_print_refusal(&answer->body, &frame, visit->heading, visit->refusal);
     if (visit->is_denied) {
         visitor_audit(visit,

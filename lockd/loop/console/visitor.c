@@ -15,6 +15,7 @@
 #include <string.h>
 #include <strings.h>
 
+#define CAME_BACK "signed-in" /* An argument: the browser comes from the page that signs in. */
 #define HOW_TO_SIGN_IN                                                                             \
     "Load this page again, leave the user name empty, and enter a credential as the password. An " \
     "administrator makes one with <code>lockctl credential create PRINCIPAL</code>."
@@ -82,7 +83,7 @@ static void use_credential(struct visit *visit, const char *secret)
     if (reply.outcome != SERVICE_DONE) {
         refuse_identity(visit, 401, "This credential isn't valid",
                         "It was revoked, or has yet to reach this replica, or the cell has no "
-                        "access lists. <code>lockctl whoami</code> tells which. " HOW_TO_SIGN_IN);
+                        "access lists. <code>lockctl --credential FILE whoami</code> tells which. " HOW_TO_SIGN_IN);
         return;
     }
     snprintf(visit->principal, sizeof visit->principal, "%.*s", (int)reply.principal.size,
@@ -110,12 +111,50 @@ static void admit_plain(struct visit *visit, const char *secret)
     }
 }
 
+/* A browser sends a password unasked only below the directory that has asked for it.  So it is
+ * asked at the top, and then comes back.  One that comes back without the password, as it does if
+ * the password is part of the URL, is asked where it is. */
+static void ask_to_sign_in(struct visit *visit)
+{
+    const struct frame frame = pages_frame(visit);
+    struct wire_buffer *location = &visit->answer->location;
+    const bool redirects = frame.depth > 0 && http_is_browser(visit->request) &&
+                           http_argument(visit->request, CAME_BACK) == NULL;
+    if (redirects) {
+        frame_put_url(location, &frame, "sign-in?to=", wire_word(visit->request->target + 1));
+        wire_append(location, "", 1);
+    }
+    refuse(visit, redirects ? 303 : 401, "Sign in to see this page", HOW_TO_SIGN_IN);
+}
+
+/* The URL is relative, so it can't lead to another site. */
+static void return_from_sign_in(struct visit *visit)
+{
+    const char *to = http_argument(visit->request, "to");
+    for (const char *c = to; c != NULL && *c != '\0'; c++) {
+        to = *c > ' ' && *c <= '~' ? to : NULL;
+    }
+    if (to != NULL) {
+        wire_printf(&visit->answer->location, "./%s%c" CAME_BACK "%c", to,
+                    strchr(to, '?') != NULL ? '&' : '?', '\0');
+    } else {
+        wire_append(&visit->answer->location, "./", sizeof "./");
+    }
+    refuse(visit, 303, "You are signed in", "Continue with the overview.");
+}
+
 static void admit_to_page(struct visit *visit)
 {
     const struct config_http *config = &visit->console->loop->config->http;
     const char *path = visit->request->path;
     const bool signs_in = strcmp(path, CONSOLE_SIGN_IN) == 0, browses = view_exists(path);
-    if (browses && config->browse == CONFIG_BROWSE_NOBODY) {
+    if (!browses && !signs_in && strcmp(path, "/") != 0) {
+        refuse(visit, 404, "There is no such page",
+               "The pages of a name are <code>/files/NAME</code>, <code>/history/NAME</code> and "
+               "<code>/lock/NAME</code>, and that of a session is <code>/session/ID</code>. "
+               "Monitoring uses <code>/metrics</code>, <code>/livez</code>, <code>/readyz</code> and "
+               "<code>/masterz</code>.");
+    } else if (browses && config->browse == CONFIG_BROWSE_NOBODY) {
         refuse(visit, 403, "This replica shows only its overview",
                "To show files, history, all locks and sessions, an operator must set "
                "<code>browse</code> in <code>http</code>; see lockd.conf(5). For <code>lockd "
@@ -125,10 +164,9 @@ static void admit_to_page(struct visit *visit)
                "An operator must set <code>tls</code> in <code>http</code>; see lockd.conf(5).");
     } else if (!visit->identified && (signs_in || visit->principal[0] == '\0' ||
                                       (browses && config->browse == CONFIG_BROWSE_IDENTIFIED))) {
-        refuse(visit, 401, "Sign in to see this page", HOW_TO_SIGN_IN);
+        ask_to_sign_in(visit);
     } else if (signs_in) {
-        wire_append(&visit->answer->location, "./", sizeof "./");
-        refuse(visit, 303, "You are signed in", "Continue with the overview.");
+        return_from_sign_in(visit);
     }
 }
 

@@ -157,7 +157,8 @@ def _():
         browser.open(f"http://{address}/")
         wait_for_text(browser, "hidden from this page")
         assert browser.run("return location.protocol") == "https:"
-        browser.open(f"https://visitor:{user_secret()}@{address}/sign-in")
+        browser.open(f"https://visitor:{user_secret()}@{address}/files/acl/users")
+        wait_for_text(browser, "list admins")
         browser.open(f"https://{address}/?still")
         wait_for_text(browser, "Signed in as tester")
         tab_to("e.innerText == 'Locks'")

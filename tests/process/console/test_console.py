@@ -19,7 +19,7 @@ from harness.sessions import Session
 from harness.tap import case, main, wait_for
 
 AWKWARD = ("a b", "100%", "a+b", "what?", "#1", "it's", "-rf", "$(touch x)", "<b>&amp;", "a\\b",
-           "\u65e5\u672c", "right\u202eleft", "@file", "\"q\"", "a:b", "*")
+           "\u65e5\u672c", "right\u202eleft", "@file", "\"q\"", "a:b", "*", " pad ")
 
 
 class Console:
@@ -83,7 +83,7 @@ def check_metadata(c: Console) -> None:
     assert (facts["Bytes"], facts["Created by"], facts["Read"], facts["Change the lists"]) == (
         "4", USER, "users", "admins"), facts
     assert facts["Revision"] == str(stat["stat"]["revision"]), (facts, stat)
-    assert facts["Time to live"].startswith("60 min at most"), facts
+    assert facts["Time to live"].startswith("60 min (at most"), facts
     assert page.rows("Quotas") == [["team", "2 of 10", "4 bytes of 1.0 KiB"]], page
     links = page.links()
     assert (links["users"], links["app"], links["History"]) == (
@@ -116,6 +116,8 @@ def _() -> None:
                              ("/history/?after=1.2", 400), ("/locks?q=" + "x" * 2000, 400),
                              ("/session/12", 400), ("/session/" + "1" * 16, 404), ("/group", 404)):
             assert c.visitor.get(path, status).root.find(".//h2") is not None
+        c.visitor.get("/files/file%00x", 400)
+        assert "/lock/NAME" in c.visitor.get("/locks/x", 404, Accept="text/html").text
         assert c.visitor.get("/files/team", method="HEAD").body == b""
 
 
@@ -126,11 +128,11 @@ def _() -> None:
             c.ctl("put", f"/ls/local/{name}", "-", stdin=name.encode())
         links = c.visitor.get("/files/").links()
         for name in AWKWARD:
-            link = links[name.replace("\u202e", "[U+202E]")]
+            link = links[name.replace("\u202e", "[U+202E]").replace(" pad ", "\u2423pad\u2423")]
             assert c.visitor.get(f"{link}?show=raw").body == name.encode()
             command = c.visitor.get(link).facts()["Follow its changes"]
             done = subprocess.run(
-                ["bash", "-c", command.replace("lockctl watch", f"{LOCKCTL} get", 1)], check=True,
+                ["bash" if "$'" in command else "sh", "-c", command.replace("lockctl watch", f"{LOCKCTL} get", 1)], check=True,
                 env={**ENVIRONMENT, "LOCKD_ENDPOINTS": c.cell.endpoints}, capture_output=True)
             assert done.stdout == name.encode(), command
 
@@ -197,7 +199,7 @@ def _() -> None:
             [f"waiter principal {USER}", "waits position 1", "shared"]], page
         assert [(row[0].split()[0], row[2].split(" ", 2 if row[2][0].isdigit() else 1)[-1])
                 for row in page.rows("Timeline")] == [
-            ("waiter", "still waits"), ("<holder>", "still holds it"), ("hasty", "gave up"),
+            ("waiter", "still waits"), ("<holder>", "still holds it"), ("hasty", "left the queue"),
             ("first", "released")], page.rows("Timeline")
         assert f"lockctl sessions end {holder.id}" in page.text
         assert block(c.visitor.get("/lock/leader"), "The leader's value") == "10.0.0.7:80"
@@ -211,6 +213,9 @@ def _() -> None:
         (row,) = c.visitor.get("/sessions?q=%3Chold").rows()
         assert row[2:] == ["export", "\u2013"] and "of 60 s" in row[1], row
         check_list_of_locks(c, holder)
+        ok(c.cell.admin("sessions", "end", holder.id))
+        text = c.visitor.get("/lock/export").text
+        assert "ended by an operator" in text and "sessions end" not in text, text
         ids = [c.session(f"s{number}").id for number in range(60)]
         listed = [link for page in c.visitor.pages("/sessions") for link in page.links().values()]
         assert all(listed.count(f"/session/{one}") == 1 for one in ids), listed
@@ -253,7 +258,7 @@ def _() -> None:
         wait_for("a chart", has_charted_a_write, 20, every=0.2)
         session.keep_alive()
         master.pause()
-        assert user.get(f"/session/{session.id}").facts()["Lease left"] == "not known of 60 s"
+        assert user.get(f"/session/{session.id}").facts()["Lease left"] == "not known the lease is 60 s"
         assert "follower" in words(user.get("/").root.find(".//h1"))
         wait_for("a warning", lambda: "may be out of date" in user.get("/files/file").text, 20)
 

@@ -61,6 +61,14 @@ def _() -> None:
             assert b"secret" not in reply.body
         assert anonymous.get("/").links()["Sign in"] == "/sign-in"
 
+        detour = anonymous.get("/files/a%20b?show=hex", 303, Accept="text/html").headers["Location"]
+        assert detour.startswith("../sign-in?"), detour
+        for path, back in ((detour[2:], "./files/a%20b?show=hex&signed-in"),
+                           ("/sign-in?to=a%0D%0Ab:", "./"),
+                           ("/sign-in?to=//elsewhere", ".///elsewhere?signed-in")):
+            assert visitor(replica, USER).get(path, 303).headers["Location"] == back
+        anonymous.get("/files/file?signed-in", 401, Accept="text/html")  # No second detour.
+
         as_user = base64.b64encode(f"{secret}:".encode()).decode()
         for who, headers in ((visitor(replica, USER), {}),
                              (Visitor(replica, without_certificate(), f" {secret}\n"), {}),
@@ -188,6 +196,11 @@ def _() -> None:
                 assert b"hidden" not in text and b"7,777" not in text, (path, text)
             for name in ("closed/hidden-name", "closed/missing"):
                 who.get(f"/files/{name}", 403)
+        ok(cell.admin("acl", "grant", "teams/shop", HOST))
+        denied = visitor(replica, HOST).get("/files/", 403)
+        assert [link.text for link in denied.section("What you may read").iter("a")] == ["teams/shop"]
+        moved = visitor(replica, HOST).get("/files/?q=teams/shop", 303)
+        assert moved.headers["Location"] == "../files/teams/shop"
         admin = visitor(replica, ADMIN)
         for path in ("/history/gone", "/locks", "/deadlocks", f"/session/{session.id}"):
             assert "hidden" in admin.get(path).text, path

@@ -52,8 +52,8 @@ def _() -> None:
 
         other = group.other(names[0])
         user = visitor(other.followers()[0], USER)
-        url = f"https://{moved.master().http}/history/{names[0]}/x"
-        assert user.get(f"/history/{names[0]}/x", 404).links()["Open it there"] == url
+        url = f"https://{moved.master().http}/history/{names[0]}/x?revision=5"
+        assert user.get(f"/history/{names[0]}/x?revision=5", 404).links()["Open it there"] == url
         dead = moved.followers()[0]
         dead.kill()
         wait_for("a weak cell", lambda: verdicts(user.get("/group"))[moved.name] == "weak")
@@ -61,6 +61,8 @@ def _() -> None:
         group.kill(moved.name)
         page = user.get("/group")
         assert verdicts(page)[moved.name] == "no answer" and "haven't answered" in page.text, page
+        assert "Not all cells answer" in page.text
+        wait_for("a hint on the overview", lambda: "group needs a look" in user.get("/").text, 20)
         assert other.followers()[0].terminate() == 0
 
 

@@ -13,8 +13,8 @@
 #include <cmocka.h>
 
 /* An event is its time, which is also its revision, then a kind and a session.  The kinds are w
- * (begins to wait), W (still waits), g (granted), r (released), x (lost) and d (lost, with a
- * lock-delay).  A turn is its session, its three times, and its state. */
+ * (begins to wait), W (still waits), g (granted), s (granted, shared), r (released), x (lost) and d
+ * (lost, with a lock-delay).  A turn is its session, its three times, and its state. */
 static const struct {
     const char *name, *events, *turns;
 } stories[] = {
@@ -27,6 +27,8 @@ static const struct {
     {"one of them still waits", "1ga 2wb 3Wb 4ra 4gb", "b:3-0-0:waits b:2-4-0:holds a:1-1-4:released"},
     {"a lock-delay", "1ga 2wb 3da 9gb", "b:2-9-0:holds a:1-1-3:lost"},
     {"shared holders", "1ga 2wb 3wc 4xa 4gb 4gc 5rc", "c:3-4-5:released b:2-4-0:holds a:1-1-4:lost"},
+    {"a waiter gives up, and then shares the lock", "1sa 2wb 5sb 6wc 7sd",
+     "d:7-7-0:holds c:6-0-0:gave-up b:5-5-0:holds b:2-0-0:gave-up a:1-1-0:holds"},
     {"the start is missing", "4ra 4gb", "b:0-4-0:holds a:0-0-4:released"},
 };
 
@@ -44,7 +46,8 @@ static void add_events(struct timeline *t, const char *events)
         const struct lease_event event = {
             .revision = (uint64_t)(e[0] - '0'),
             .wall_ms = (uint64_t)(e[0] - '0'),
-            .change = e[1] == 'g'                  ? LEASE_GRANTED
+            .mode = e[1] == 's' ? LEASE_SHARED : LEASE_EXCLUSIVE,
+            .change = strchr("gs", e[1]) != NULL   ? LEASE_GRANTED
                       : strchr("wW", e[1]) != NULL ? LEASE_CONTENDED
                                                    : LEASE_RELEASED,
             .failed = strchr("xd", e[1]) != NULL,
@@ -93,11 +96,25 @@ static void claims_older_than_the_history_are_added_once(void **state)
     assert_turns(&t, "claims", "c:3-0-0:waits b:2-0-0:waits a:0-1-0:holds");
 }
 
+static void clients_that_retry_leave_the_holder_in_the_timeline(void **state)
+{
+    (void)state;
+    static struct timeline t;
+    const struct lease_claim holder = {.held = true, .session = 'a', .since_wall_ms = 1};
+    while (timeline_add(&t, &(struct lease_event){.change = LEASE_CONTENDED, .wall_ms = 5})) {
+    }
+    timeline_finish(&t, &holder, 1, still_waits, "");
+    assert_true(timeline_shorten(&t));
+    assert_int_equal(t.turns_count, TIMELINE_GAVE_UP + 1);
+    assert_int_equal(t.turns[TIMELINE_GAVE_UP].state, TURN_HOLDS);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(events_become_turns),
         cmocka_unit_test(claims_older_than_the_history_are_added_once),
+        cmocka_unit_test(clients_that_retry_leave_the_holder_in_the_timeline),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
