@@ -193,7 +193,8 @@ static void open_client(struct route *r, uint64_t now_ms)
                                          .only_cell = r->name,
                                          .connect_ms = CONNECT_MS,
                                          .seed = now_ms,
-                                         .use = r->reader.raw ? ENGINE_RAW_MASTER : ENGINE_ORDINARY};
+                                         .use =
+                                             r->reader.raw ? ENGINE_RAW_MASTER : ENGINE_ORDINARY};
     if (r->obstacle != NULL) {
         fail(r, now_ms, ROUTE_LOCKED_OUT, "%s", r->obstacle);
         return;

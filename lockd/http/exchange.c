@@ -123,7 +123,8 @@ const char *http_argument(const struct http_request *request, const char *name)
 {
     const char *value = NULL;
     if (MHD_lookup_connection_value_n(connection_of(request)->served, MHD_GET_ARGUMENT_KIND, name,
-                                      strlen(name), &value, /* value_size_ptr= */ NULL) != MHD_YES) {
+                                      strlen(name), &value,
+                                      /* value_size_ptr= */ NULL) != MHD_YES) {
         return NULL;
     }
     return value != NULL ? value : "";

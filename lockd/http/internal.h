@@ -44,7 +44,13 @@ struct http_connection {
     struct tunnel *tunnel;         /* NULL: the port has no TLS, or it was dropped. */
 
     /* Of exchange.c: */
-    enum { EXCHANGE_NEW, EXCHANGE_SEEN, EXCHANGE_WAITING, EXCHANGE_READY, EXCHANGE_ABANDONED } state;
+    enum {
+        EXCHANGE_NEW,
+        EXCHANGE_SEEN,
+        EXCHANGE_WAITING,
+        EXCHANGE_READY,
+        EXCHANGE_ABANDONED
+    } state;
     char *target;
     struct http_request request;
     struct http_answer answer;

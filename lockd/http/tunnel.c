@@ -171,8 +171,8 @@ struct tunnel *tunnel_new(const struct tunnel_config *config, int fd, int *ret_i
 {
     struct tunnel *t = calloc(1, sizeof *t);
     int pair[2];
-    if (t == NULL ||
-        socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, /* protocol= */ 0, pair) != 0) {
+    if (t == NULL || socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC,
+                                /* protocol= */ 0, pair) != 0) {
         free(t);
         tls_context_release(config->certificates);
         close(fd);

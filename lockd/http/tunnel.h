@@ -4,8 +4,8 @@
  *
  *     browser <--- TLS ---> tunnel <--- socket pair ---> libmicrohttpd
  *
- * libmicrohttpd's own TLS comes from GnuTLS.  With it, this port would judge certificates, revocation
- * lists and changed files by other rules than all other ports.
+ * libmicrohttpd's own TLS comes from GnuTLS.  With it, this port would judge certificates,
+ * revocation lists and changed files by other rules than all other ports.
  *
  * A connection that doesn't begin with a TLS handshake is passed on as it is, so that plain probes
  * and scrapes keep working.

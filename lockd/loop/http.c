@@ -144,8 +144,9 @@ static void on_http(void *context, const struct http_request *request,
         answer_master(l, verbose, answer);
     } else if (!loop_console_take(l, request, answer)) {
         answer->status = 404;
-        wire_printf(&answer->body, "no such page; the web console is at /, and monitoring uses /metrics, "
-                                   "/livez, /readyz and /masterz\n");
+        wire_printf(&answer->body,
+                    "no such page; the web console is at /, and monitoring uses /metrics, "
+                    "/livez, /readyz and /masterz\n");
     }
 }
 

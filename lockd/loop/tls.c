@@ -318,8 +318,9 @@ static bool open_for_http(const struct config *config, struct loop_files *files,
 {
     static const struct tls_needs needs = {.as_server = true};
     const struct config_tls *tls = &config->http.tls;
-    files->http =
-        tls->on ? certificates_open(tls, &needs, config->data_dir, "tls-http.pem", ret_error) : NULL;
+    files->http = tls->on
+                      ? certificates_open(tls, &needs, config->data_dir, "tls-http.pem", ret_error)
+                      : NULL;
     return !tls->on || files->http != NULL;
 }
 

@@ -5,8 +5,8 @@
 #
 #     tools/dev/browser.sh [DIR]
 #
-# It checks that each page fits on a phone, that its colours can be read, and that a visitor can sign
-# in and use it with a keyboard.  DIR (build-browser/) then has a picture of each page.
+# It checks that each page fits on a phone, that its colours can be read, and that a visitor can
+# sign in and use it with a keyboard.  DIR (build-browser/) then has a picture of each page.
 # Build first; LOCKD_BUILD is the build's folder (default: build).
 set -euo pipefail
 

@@ -12,7 +12,14 @@
 
 #define FRAME_TYPE "text/html; charset=utf-8"
 
-enum frame_tab { FRAME_OVERVIEW, FRAME_FILES, FRAME_LOCKS, FRAME_SESSIONS, FRAME_GROUP, FRAME_TABS };
+enum frame_tab {
+    FRAME_OVERVIEW,
+    FRAME_FILES,
+    FRAME_LOCKS,
+    FRAME_SESSIONS,
+    FRAME_GROUP,
+    FRAME_TABS
+};
 
 struct frame {
     const char *nonce;     /* Of the style element. */

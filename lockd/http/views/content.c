@@ -123,8 +123,9 @@ static bool looks_like_json(struct bytes content)
 
 static bool is_json(struct bytes content, json_error_t *ret_error)
 {
-    json_t *value = json_loadb(content.size > 0 ? (const char *)content.data : "", content.size,
-                               JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, ret_error);
+    json_t *value =
+        json_loadb(content.size > 0 ? (const char *)content.data : "", content.size,
+                   JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, ret_error);
     const bool valid = value != NULL;
     json_decref(value);
     return valid;

@@ -2,9 +2,9 @@
  *
  * deadlocks.c -- /deadlocks: sessions that wait for each other in a cycle.
  *
- * The claims are collected in steps, while others come and go.  Only those count that are older than
- * the search.  Each of them existed when the search began, in the same order within its queue, so a
- * cycle among them existed at that moment too.
+ * The claims are collected in steps, while others come and go.  Only those count that are older
+ * than the search.  Each of them existed when the search began, in the same order within its queue,
+ * so a cycle among them existed at that moment too.
  */
 #include "lockd/http/views/internal.h"
 
@@ -90,7 +90,8 @@ static void take_claim(void *context, const struct lease_brief_claim *claim)
         v->more = true;
         return;
     }
-    const bool continues = d->locks_count > 0 && d->node_keys[d->locks_count - 1] == claim->node_key;
+    const bool continues =
+        d->locks_count > 0 && d->node_keys[d->locks_count - 1] == claim->node_key;
     if (!continues) {
         d->node_keys[d->locks_count++] = claim->node_key;
     }
@@ -159,7 +160,8 @@ static void begin(struct view *v)
     for (d->by_session.buckets = 1; d->by_session.buckets < parties_max;) {
         d->by_session.buckets *= 2;
     }
-    d->by_session.first = (struct hash_link **)calloc(d->by_session.buckets, sizeof(struct hash_link *));
+    d->by_session.first =
+        (struct hash_link **)calloc(d->by_session.buckets, sizeof(struct hash_link *));
     d->rows = calloc(d->capacity, sizeof *d->rows);
     d->node_keys = calloc(d->capacity, sizeof *d->node_keys);
     d->parties = calloc(parties_max, sizeof *d->parties);
@@ -264,7 +266,8 @@ static void print(struct view *v, struct wire_buffer *b)
     size_t cursor = 0, length = 0, shown = 0;
     locks_put_heading(v, b);
     for (unsigned cycles = 0; cycles < CYCLES_SHOWN && d->stuck > 0; cycles++) {
-        const struct party *party = stuck_next_cycle(d->parties, d->parties_count, &cursor, &length);
+        const struct party *party =
+            stuck_next_cycle(d->parties, d->parties_count, &cursor, &length);
         if (party != NULL) {
             put_cycle(v, b, party, length);
             shown += length;

@@ -155,7 +155,9 @@ static void put_marked(struct wire_buffer *b, struct wire_text line, struct wire
 static void put_line(struct wire_buffer *b, char edit, struct bytes line, struct bytes other)
 {
     const struct wire_text text = without_line_feed(line);
-    const char *begin = edit == '-' ? "<del>- " : edit == '+' ? "<ins>+ " : "<span class=\"same\">  ";
+    const char *begin = edit == '-'   ? "<del>- "
+                        : edit == '+' ? "<ins>+ "
+                                      : "<span class=\"same\">  ";
     const char *end = edit == '-' ? "</del>" : edit == '+' ? "</ins>" : "</span>";
     wire_append(b, begin, strlen(begin));
     if (other.size == 0) {
@@ -171,7 +173,8 @@ static void put_line(struct wire_buffer *b, char edit, struct bytes line, struct
 
 static bool is_near_change(const struct diff *d, uint32_t at)
 {
-    for (uint32_t i = at < CONTEXT ? 0 : at - CONTEXT; i <= at + CONTEXT && i < d->edits_count; i++) {
+    for (uint32_t i = at < CONTEXT ? 0 : at - CONTEXT; i <= at + CONTEXT && i < d->edits_count;
+         i++) {
         if (d->edits[i] != ' ') {
             return true;
         }

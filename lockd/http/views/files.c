@@ -70,7 +70,8 @@ static void put_children(const struct view *v, struct wire_buffer *b, uint64_t t
         }
         end_table(b);
     }
-    const struct wire_text last = text_of(count > VIEW_ROWS ? children[VIEW_ROWS - 1].name : v->name);
+    const struct wire_text last =
+        text_of(count > VIEW_ROWS ? children[VIEW_ROWS - 1].name : v->name);
     put_pager(v, b, count > VIEW_ROWS ? &last : NULL);
     if (v->name.size == 0) {
         put_only_this_cell(v, b, "names");
@@ -78,7 +79,7 @@ static void put_children(const struct view *v, struct wire_buffer *b, uint64_t t
     HTML(b, "</section>\n");
 }
 
-/* Goes to the path that was entered: from this directory or, with a slash in front, from the root. */
+/* Goes to the path that was entered.  With a slash in front, it begins at the root. */
 static void redirect(struct view *v)
 {
     struct wire_text path = frame_path_of(v->typed);
@@ -137,8 +138,9 @@ static void put_details(struct wire_buffer *b, const struct lease_stat *stat,
 
 static void put_access_lists(const struct view *v, struct wire_buffer *b)
 {
-    static const char *const rights[LEASE_RIGHTS] = {
-        [LEASE_READ] = "Read", [LEASE_WRITE] = "Write and lock", [LEASE_CHANGE] = "Change the lists"};
+    static const char *const rights[LEASE_RIGHTS] = {[LEASE_READ] = "Read",
+                                                     [LEASE_WRITE] = "Write and lock",
+                                                     [LEASE_CHANGE] = "Change the lists"};
     struct bytes names[LEASE_RIGHTS];
     (void)lease_acl(v->source->state, v->name, names);
     HTML(b, "<section>\n<h2>Access lists</h2>\n<dl class=\"counts\">\n");
@@ -162,8 +164,9 @@ static void put_used(struct wire_buffer *b, uint64_t used, uint64_t most,
     if (most != LEASE_QUOTA_NONE) {
         HTML(b, " of ");
         print(b, most);
-        wire_printf(b, "<meter aria-hidden=\"true\" value=\"%" PRIu64 "\" max=\"%" PRIu64 "\"></meter>",
-                    used, most);
+        wire_printf(
+            b, "<meter aria-hidden=\"true\" value=\"%" PRIu64 "\" max=\"%" PRIu64 "\"></meter>",
+            used, most);
     }
     HTML(b, "</td>");
 }

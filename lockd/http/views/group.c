@@ -4,7 +4,7 @@
  * between them, and the names that cross-cell transactions have reserved.
  *
  * Each cell's master answers for its own cell, so the page looks the same at every replica of the
- * group.  The top-level names are the children of the root directory, and need the right to read it.
+ * group.  The top-level names need the right to read the root directory.
  */
 #include "lockd/http/views/internal.h"
 
@@ -258,7 +258,8 @@ static void put_moves(struct view *v, struct wire_buffer *b)
 }
 
 /* Another cell's names are protected by lists that this cell doesn't know. */
-static void put_reservations(const struct view *v, struct wire_buffer *b, const struct group_map *map)
+static void put_reservations(const struct view *v, struct wire_buffer *b,
+                             const struct group_map *map)
 {
     const size_t before = b->size;
     page_put_reservations(b, &(struct page){.frame = *v->frame,
@@ -348,7 +349,8 @@ static void put_placement(const struct view *v, struct wire_buffer *b, const str
     const struct wire_text after = text_of(last);
     put_pager(v, b, name.size > 0 ? &after : NULL);
     if (answered < map->cells_count) {
-        HTML(b, "<p class=\"alert\">The names of the cells that haven't answered are missing.</p>\n");
+        HTML(b,
+             "<p class=\"alert\">The names of the cells that haven't answered are missing.</p>\n");
     }
 }
 

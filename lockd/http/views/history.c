@@ -2,8 +2,8 @@
  *
  * history.c -- /history/NAME: the changes of a node and of all nodes below it, the newest first.
  *
- * The rights are those of a watch.  An event needs the read list that its node had at that time, and
- * its contents also need the lists that protect the name now (lease_history_guards()).
+ * The rights are those of a watch.  An event needs the read list that its node had at that time,
+ * and its contents also need the lists that protect the name now (lease_history_guards()).
  */
 #include "lockd/http/views/internal.h"
 
@@ -128,8 +128,8 @@ static void put_event(struct view *v, struct wire_buffer *b, const struct lease_
     html_date(b, event->wall_ms);
     HTML(b, " UTC, <a href=\"");
     frame_put_url(b, v->frame, "history/", text_of(event->path));
-    wire_printf(b, "?revision=%" PRIu64 "\">revision %" PRIu64 "</a></small></p>\n", event->revision,
-                event->revision);
+    wire_printf(b, "?revision=%" PRIu64 "\">revision %" PRIu64 "</a></small></p>\n",
+                event->revision, event->revision);
     if (event->change == LEASE_WRITTEN ||
         (event->kind == LEASE_FILE &&
          (event->change == LEASE_CREATED || event->change == LEASE_DELETED))) {

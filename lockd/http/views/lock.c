@@ -130,11 +130,13 @@ static void put_bar(struct wire_buffer *b, const char *class, double from, doubl
 static void put_bars(struct wire_buffer *b, const struct timeline_turn *turn, struct axis axis)
 {
     enum { UNKNOWN_PERCENT = 5 }; /* The length of a wait whose end isn't known. */
-    const double asked = percent_of(axis, turn->asked_ms), granted = percent_of(axis, turn->granted_ms);
+    const double asked = percent_of(axis, turn->asked_ms),
+                 granted = percent_of(axis, turn->granted_ms);
     const double ended = percent_of(axis, lasts(turn) ? axis.to_ms : turn->ended_ms);
     HTML(b, "<svg aria-hidden=\"true\">");
     if (turn->state == TURN_GAVE_UP) {
-        put_bar(b, "line1 open", asked, asked + UNKNOWN_PERCENT < 100 ? asked + UNKNOWN_PERCENT : 100);
+        put_bar(b, "line1 open", asked,
+                asked + UNKNOWN_PERCENT < 100 ? asked + UNKNOWN_PERCENT : 100);
     } else if (turn->state == TURN_WAITS) {
         put_bar(b, "line1", asked, ended);
     } else {
@@ -204,7 +206,8 @@ static bool still_waits(void *context, uint64_t session, uint64_t since_ms)
 {
     const struct view *v = context;
     struct wait_search search = {.since_ms = since_ms};
-    lease_session_claims(v->source->state, session, &v->name, HANDLES_CHECKED, check_claim, &search);
+    lease_session_claims(v->source->state, session, &v->name, HANDLES_CHECKED, check_claim,
+                         &search);
     return search.found;
 }
 
@@ -289,7 +292,8 @@ static void print(struct view *v, struct wire_buffer *b)
     put_timeline(v, b);
     begin_commands(b);
     if (claimed && node.lock.has_holder && !node.lock.holder.delayed) {
-        put_end_command(v, b, node.lock.held > 1 ? "If the oldest holder hangs" : "If the holder hangs",
+        put_end_command(v, b,
+                        node.lock.held > 1 ? "If the oldest holder hangs" : "If the holder hangs",
                         node.lock.holder.session);
     }
     put_node_command(b, "Print the holders and the queue", "locks", v->name, "");

@@ -98,8 +98,8 @@ static void put_names(const struct view *v, struct wire_buffer *b,
     if (count == 0) {
         HTML(b, "\xe2\x80\x93");
     } else {
-        lease_session_claims(v->source->state, session->id, /* only= */ NULL, CLAIMS_CHECKED_IN_LIST,
-                             put_name, &names);
+        lease_session_claims(v->source->state, session->id, /* only= */ NULL,
+                             CLAIMS_CHECKED_IN_LIST, put_name, &names);
         put_rest(b, names.shown, count);
     }
     HTML(b, "</td>");
@@ -109,7 +109,8 @@ static void begin_list(struct view *v)
 {
     struct sessions *all = v->own;
     const char *after = v->url.after;
-    if (after[0] != '\0' && (strlen(after) != HEX_U64_DIGITS || !hex_decode_u64(after, &all->cursor))) {
+    if (after[0] != '\0' &&
+        (strlen(after) != HEX_U64_DIGITS || !hex_decode_u64(after, &all->cursor))) {
         view_refuse_argument(v);
     }
     v->needs = (struct view_needs){.master = true, .sessions = all->ids};
@@ -211,7 +212,8 @@ static void put_claim(void *context, struct bytes path, const struct lease_claim
     }
     HTML(b, "<tr><th scope=\"row\">");
     frame_put_node(b, v->frame, "lock/", text_of(path));
-    wire_printf(b, "%s</th><td>", claim->mode == LEASE_SHARED ? " <span class=\"tag\">shared</span>" : "");
+    wire_printf(b, "%s</th><td>",
+                claim->mode == LEASE_SHARED ? " <span class=\"tag\">shared</span>" : "");
     put_age(v, b, claim->since_wall_ms);
     HTML(b, "</td><td>");
     if (claim->held) {

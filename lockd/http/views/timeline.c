@@ -45,7 +45,8 @@ static uint32_t find(const struct timeline *t, uint32_t from, enum lease_change 
     for (; from < t->events_count; from++) {
         const struct timeline_event *e = &t->events[from];
         if (!e->matched && e->change == change && e->turn.session == turn->session &&
-            (change == LEASE_CONTENDED ? e->turn.mode == turn->mode : e->turn.token == turn->token)) {
+            (change == LEASE_CONTENDED ? e->turn.mode == turn->mode
+                                       : e->turn.token == turn->token)) {
             break;
         }
     }

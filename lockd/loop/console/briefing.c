@@ -13,7 +13,8 @@
  * because the briefing goes only to that follower, which has the whole state anyway.  Bytes after
  * the end of a message are ignored, so later builds can add some.
  *
- * The master, and a follower that gets no answer, read a briefing that they have written themselves.
+ * The master, and a follower that gets no answer, read a briefing that they have written
+ * themselves.
  */
 #include "lockd/loop/console/internal.h"
 
@@ -94,8 +95,8 @@ static bool read_question(struct reader *r, struct question *q)
 /* ---------------------------------------------------------------- briefings */
 
 /* `reply` NULL: the line is empty. */
-static void append_reply(struct loop *l, const struct question *q, const struct service_reply *reply,
-                         struct wire_buffer *b)
+static void append_reply(struct loop *l, const struct question *q,
+                         const struct service_reply *reply, struct wire_buffer *b)
 {
     const size_t at = b->size;
     wire_append(b, "size", sizeof(uint32_t));

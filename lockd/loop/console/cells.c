@@ -87,8 +87,8 @@ static bool parse(const struct wire_buffer *line, struct wire_memory *memory, en
                   struct view_cell *cell, struct wire_reply *ret_reply)
 {
     char detail[WIRE_DETAIL_MAX];
-    if (line->size == 0 ||
-        !wire_parse_reply(memory, method, wire_text_of(line->data, line->size), ret_reply, detail)) {
+    if (line->size == 0 || !wire_parse_reply(memory, method, wire_text_of(line->data, line->size),
+                                             ret_reply, detail)) {
         return false;
     }
     if (ret_reply->error == WIRE_DENIED) {

@@ -4,10 +4,10 @@
  *
  *     request --> search, in slices --> ask other replicas --> wait --> print --> reply
  *
- * Pages are made on the loop's thread, because only that may read the state.  Two rules keep clients
- * from noticing.  A turn of the loop runs at most one short slice of one visit.  And a token bucket
- * limits the time of all visits together, so a visitor that reloads without pause waits longer for
- * each page.
+ * Pages are made on the loop's thread, because only that may read the state.  Two rules keep
+ * clients from noticing.  A turn of the loop runs at most one short slice of one visit.  And a
+ * token bucket limits the time of all visits together, so a visitor that reloads without pause
+ * waits longer for each page.
  */
 #include "lockd/loop/console/internal.h"
 
@@ -102,8 +102,8 @@ void console_answered(struct visit *visit)
     }
 }
 
-/* The tag is random, because anyone who reaches a plain peer port could send an answer.  It is even,
- * so that cells.c can use its lowest bit. */
+/* The tag is random, because anyone who reaches a plain peer port could send an answer.  It is
+ * even, so that cells.c can use its lowest bit. */
 static void ask(struct visit *visit)
 {
     const struct view_needs needs = pages_needs(visit);

@@ -74,7 +74,8 @@ bool pages_can_open(const struct visit *visit, struct wire_text url)
            !address_is_loopback(&address);
 }
 
-static const char *master_url(const struct visit *visit, paxos_id master, char ret_url[LOOP_URL_MAX])
+static const char *master_url(const struct visit *visit, paxos_id master,
+                              char ret_url[LOOP_URL_MAX])
 {
     for (int tls = 0; tls < 2 && master != 0; tls++) {
         const struct hello_client port = {.principal = HTTP_PORT_NAME, .tls = tls == 1};
@@ -154,8 +155,9 @@ bool pages_search(struct visit *visit, uint64_t until_us)
 struct view_needs pages_needs(const struct visit *visit)
 {
     const bool is_overview = visit->refusal == NULL;
-    return visit->view != NULL ? view_needs(visit->view)
-                               : (struct view_needs){.master = is_overview, .overview = is_overview};
+    return visit->view != NULL
+               ? view_needs(visit->view)
+               : (struct view_needs){.master = is_overview, .overview = is_overview};
 }
 
 /* ----------------------------------------------------------------- printing */
@@ -247,7 +249,7 @@ void pages_print(struct visit *visit)
     const struct frame frame = pages_frame(visit);
     view_print_refusal(&answer->body, &frame, visit->heading, visit->refusal);
     if (visit->is_denied) {
-        visitor_audit(visit,
-                      &(struct view_result){.status = answer->status, .method = OP_CLIENT_IDENTIFY});
+        visitor_audit(
+            visit, &(struct view_result){.status = answer->status, .method = OP_CLIENT_IDENTIFY});
     }
 }

@@ -73,7 +73,8 @@ static void use_credential(struct visit *visit, const char *secret)
     struct credential_digest digest;
     if (!credential_parse(secret, strlen(secret), &digest)) {
         refuse_identity(visit, 401, "This isn't a credential",
-                        "A credential begins with <code>" CREDENTIAL_PREFIX "</code>. " HOW_TO_SIGN_IN);
+                        "A credential begins with <code>" CREDENTIAL_PREFIX
+                        "</code>. " HOW_TO_SIGN_IN);
         return;
     }
     struct service_credential credential = {.id = digest.id};
@@ -83,7 +84,8 @@ static void use_credential(struct visit *visit, const char *secret)
     if (reply.outcome != SERVICE_DONE) {
         refuse_identity(visit, 401, "This credential isn't valid",
                         "It was revoked, or has yet to reach this replica, or the cell has no "
-                        "access lists. <code>lockctl --credential FILE whoami</code> tells which. " HOW_TO_SIGN_IN);
+                        "access lists. <code>lockctl --credential FILE whoami</code> tells "
+                        "which. " HOW_TO_SIGN_IN);
         return;
     }
     snprintf(visit->principal, sizeof visit->principal, "%.*s", (int)reply.principal.size,
@@ -149,11 +151,12 @@ static void admit_to_page(struct visit *visit)
     const char *path = visit->request->path;
     const bool signs_in = strcmp(path, CONSOLE_SIGN_IN) == 0, browses = view_exists(path);
     if (!browses && !signs_in && strcmp(path, "/") != 0) {
-        refuse(visit, 404, "There is no such page",
-               "The pages of a name are <code>/files/NAME</code>, <code>/history/NAME</code> and "
-               "<code>/lock/NAME</code>, and that of a session is <code>/session/ID</code>. "
-               "Monitoring uses <code>/metrics</code>, <code>/livez</code>, <code>/readyz</code> and "
-               "<code>/masterz</code>.");
+        refuse(
+            visit, 404, "There is no such page",
+            "The pages of a name are <code>/files/NAME</code>, <code>/history/NAME</code> and "
+            "<code>/lock/NAME</code>, and that of a session is <code>/session/ID</code>. "
+            "Monitoring uses <code>/metrics</code>, <code>/livez</code>, <code>/readyz</code> and "
+            "<code>/masterz</code>.");
     } else if (browses && config->browse == CONFIG_BROWSE_NOBODY) {
         refuse(visit, 403, "This replica shows only its overview",
                "To show files, history, all locks and sessions, an operator must set "

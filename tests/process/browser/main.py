@@ -4,8 +4,8 @@
 
     PICTURES=FOLDER main.py LOCKD LOCKCTL [TEXT]
 
-FOLDER gets a picture of each page; console.png is the one for the manual.  With TEXT, only the cases
-with it in their names run.
+FOLDER gets a picture of each page; console.png is the one for the manual.  With TEXT, only the
+cases with it in their names run.
 """
 
 from __future__ import annotations

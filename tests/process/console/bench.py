@@ -165,8 +165,8 @@ def reloading(master: Replica, paths: list[str]) -> Iterator[None]:
 def time_clients(cell: Cell, paths: list[str], pairs: int) -> None:
     def measure(load: tuple[str, ...], reloaded: list[str]) -> dict:
         with reloading(cell.master(), reloaded):
-            done = run(LOCKBENCH, *load, "--endpoints", cell.endpoints, "--warmup", "1", "--seconds",
-                       "5", "-o", "json", *cell.identity_options(), timeout=120)
+            done = run(LOCKBENCH, *load, "--endpoints", cell.endpoints, "--warmup", "1",
+                       "--seconds", "5", "-o", "json", *cell.identity_options(), timeout=120)
         assert done.returncode == 0, done.stderr.decode()
         return json.loads(done.stdout)
 
@@ -174,7 +174,8 @@ def time_clients(cell: Cell, paths: list[str], pairs: int) -> None:
         results = [(measure(load, []), measure(load, paths)) for _ in range(pairs)]
         print(f"\n{title + ', median of the pairs':48} {'alone':>9} {'visited':>9} {'ratio':>6}")
         for figure in ("ops_per_s", "p50_us", "p99_us", "p999_us", "max_us"):
-            alone, visited = (statistics.median(pair[i][figure] for pair in results) for i in (0, 1))
+            alone, visited = (statistics.median(pair[i][figure] for pair in results)
+                              for i in (0, 1))
             ratio = statistics.median(two[figure] / one[figure] for one, two in results)
             print(f"{figure:48} {alone:9.0f} {visited:9.0f} {ratio:6.2f}", flush=True)
 

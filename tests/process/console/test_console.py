@@ -96,7 +96,8 @@ def check_listing(c: Console) -> None:
     with c.cell.client() as client:
         client.call("node.txn", then=[{"op": "put", "name": f"/ls/local/many/{name}", "content": ""}
                                       for name in names])
-    for query, expected in (("", names), ("?q=b", names[40:80]), ("?q=+b07+", ["b07"]), ("?q=d", [])):
+    for query, expected in (("", names), ("?q=b", names[40:80]), ("?q=+b07+", ["b07"]),
+                            ("?q=d", [])):
         found = [row[0] for page in c.visitor.pages(f"/files/many/{query}") for row in page.rows()]
         assert found == expected, (query, found)
     for typed in ("app/port", "/team/app/port", "/ls/test/team/app/port"):
@@ -132,7 +133,8 @@ def _() -> None:
             assert c.visitor.get(f"{link}?show=raw").body == name.encode()
             command = c.visitor.get(link).facts()["Follow its changes"]
             done = subprocess.run(
-                ["bash" if "$'" in command else "sh", "-c", command.replace("lockctl watch", f"{LOCKCTL} get", 1)], check=True,
+                ["bash" if "$'" in command else "sh", "-c",
+                 command.replace("lockctl watch", f"{LOCKCTL} get", 1)], check=True,
                 env={**ENVIRONMENT, "LOCKD_ENDPOINTS": c.cell.endpoints}, capture_output=True)
             assert done.stdout == name.encode(), command
 
@@ -252,13 +254,15 @@ def _() -> None:
 
         def has_charted_a_write() -> bool:
             c.ctl("put", "file", "x")
-            return "writes 0/s" not in (text := words(user.get("/").section("The last 5 minutes"))) \
+            text = words(user.get("/").section("The last 5 minutes"))
+            return "writes 0/s" not in text \
                 and "writes \u2013" not in text and f"at replica {master.number}" in text
 
         wait_for("a chart", has_charted_a_write, 20, every=0.2)
         session.keep_alive()
         master.pause()
-        assert user.get(f"/session/{session.id}").facts()["Lease left"] == "not known the lease is 60 s"
+        facts = user.get(f"/session/{session.id}").facts()
+        assert facts["Lease left"] == "not known the lease is 60 s"
         assert "follower" in words(user.get("/").root.find(".//h1"))
         wait_for("a warning", lambda: "may be out of date" in user.get("/files/file").text, 20)
 

@@ -144,13 +144,15 @@ def _() -> None:
 
 
 def hide_things(cell: Cell) -> Session:
-    """All that has "hidden" in it is for ADMIN alone.  Returns the session that USER may not see."""
+    """All that has "hidden" in it is for ADMIN alone.  Returns a session hidden from USER."""
     for arguments in (("put", "-p", "closed/file", "hidden, but open at first"),
                       ("put", "gone", "hidden too"),
                       ("acl", "set", "-r", "--read", "admins", "closed"),
                       ("acl", "set", "--read", "admins", "gone"), ("rm", "gone"),
-                      ("put", "closed/hidden-name", "hidden"), ("quota", "closed", "--nodes", "7777"),
-                      ("put", "closed/open", "shown"), ("acl", "set", "--read", "users", "closed/open")):
+                      ("put", "closed/hidden-name", "hidden"),
+                      ("quota", "closed", "--nodes", "7777"),
+                      ("put", "closed/open", "shown"),
+                      ("acl", "set", "--read", "users", "closed/open")):
         ok(cell.admin(*arguments))
     one, other, both = (Session(cell.addresses, lease_ms=60000, label=label,
                                 context=protection.context(ADMIN))
@@ -198,7 +200,8 @@ def _() -> None:
                 who.get(f"/files/{name}", 403)
         ok(cell.admin("acl", "grant", "teams/shop", HOST))
         denied = visitor(replica, HOST).get("/files/", 403)
-        assert [link.text for link in denied.section("What you may read").iter("a")] == ["teams/shop"]
+        links = denied.section("What you may read").iter("a")
+        assert [link.text for link in links] == ["teams/shop"]
         moved = visitor(replica, HOST).get("/files/?q=teams/shop", 303)
         assert moved.headers["Location"] == "../files/teams/shop"
         admin = visitor(replica, ADMIN)
@@ -221,7 +224,8 @@ def _() -> None:
                     stack.callback(connection.close)
                     connection.request("GET", "/files/large?show=text")
                 else:
-                    slow = stack.enter_context(socket.create_connection(parse_address(replica.http)))
+                    slow = socket.create_connection(parse_address(replica.http))
+                    stack.enter_context(slow)
                     slow.sendall((b"\x16\x03\x01\x02\x00\x01", b"GET / HT")[number % 2])
         threads = Threads()
         threads.start(lambda: [get(replica, "/livez") for _ in range(20)])

@@ -57,7 +57,8 @@ def _() -> None:
         dead = moved.followers()[0]
         dead.kill()
         wait_for("a weak cell", lambda: verdicts(user.get("/group"))[moved.name] == "weak")
-        assert f"member replace {dead.number}" in words(user.get("/group").section(f"Cell {moved.name}"))
+        advice = words(user.get("/group").section(f"Cell {moved.name}"))
+        assert f"member replace {dead.number}" in advice
         group.kill(moved.name)
         page = user.get("/group")
         assert verdicts(page)[moved.name] == "no answer" and "haven't answered" in page.text, page

@@ -81,7 +81,8 @@ static const char *show(struct view_url url)
 
 static uint64_t take(uint64_t session, const char *path, uint64_t request)
 {
-    struct lease_command c = with_ack(request - 1, acquire(session, request, path, LEASE_EXCLUSIVE));
+    struct lease_command c =
+        with_ack(request - 1, acquire(session, request, path, LEASE_EXCLUSIVE));
     c.create = true;
     const struct lease_result result = apply(l, c);
     assert_true(result.rc == LEASE_OK || result.rc == LEASE_WAITING);
@@ -120,7 +121,8 @@ static void a_cycle_that_never_existed_is_no_deadlock(void **state)
 
     (void)take(A, "z", 4);
     (void)take(B, "z", 3);
-    assert_non_null(strstr(show((struct view_url){.path = "/deadlocks"}), "A deadlock of 2 sessions"));
+    assert_non_null(
+        strstr(show((struct view_url){.path = "/deadlocks"}), "A deadlock of 2 sessions"));
 }
 
 static void a_right_that_is_lost_during_a_search_hides_the_page(void **state)
