@@ -499,7 +499,7 @@ The cell keeps running.  To use it from this shell, with lockctl, Python or C:
 
 docs/start.md continues from there.  The log of replica 1 is $dir/1.log.
 
-To look at it, open in a browser:
+To see its files, locks and sessions, open the web console:
 
     $(cat "$dir/$(master).page")
 
