@@ -2,7 +2,6 @@
 """`lockctl history` and `lockctl locks --deadlocks`."""
 
 import contextlib
-import contextlib
 import json
 import re
 import time
