@@ -32,8 +32,9 @@ static void put_holder(struct wire_buffer *b, const struct page *page,
     }
     HTML(b, "<td>");
     /* A holder that has failed has no page any more. */
-    frame_put_session(b, holder->delayed ? &(struct frame){.has_views = false} : &page->frame,
-                      holder->session, holder->label);
+    const struct frame unlinked = {.has_views = false};
+    frame_put_session(b, holder->delayed ? &unlinked : &page->frame, holder->session,
+                      holder->label);
     wire_printf(b, " %s ", holder->delayed ? "failed" : "for");
     html_since(b, page->now_ms, holder->for_ms);
     if (holder->delayed) {
