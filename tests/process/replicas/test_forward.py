@@ -159,11 +159,10 @@ def _():
 
 @case("without a majority, the request is refused, and a listener answers as a follower")
 def _():
-    with running(plain=True, forward=True) as (cell, _master, _follower):
-        left = cell.followers()[0]
-        for replica in cell.replicas:
-            if replica is not left:
-                replica.kill()
+    with running(plain=True, forward=True) as (cell, master, _follower):
+        left, other = cell.followers()
+        other.kill()  # First, or the two might elect `left` before this one ends too.
+        master.kill()
         with left.connect() as c:
             error = refusal(c, "client.forward")
             assert error.name == "unavailable" and "can't forward" in error.message, error
