@@ -5,15 +5,20 @@ import contextlib
 import http.client
 import json
 import random
+import ssl
+import urllib.parse
 
 from daemon_clients import (PRIVILEGED, REFUSED, RIGHTLESS, USER, Client, Prying, identities_of,
                             is_parsed, outcome_of)
-from daemon_vault import TWINS
+from daemon_vault import NAMES, TWINS
 from harness import web
+from harness.console import Visitor, without_certificate
 from harness.random_requests import PARAMETERS, Requests
 from harness.tap import wait_for
 
 PAGES = ("/", "/", "/?still", "/metrics", "/metrics", "/livez?verbose", "/readyz?verbose", "/x")
+VIEWS = ("/locks", "/locks?show=elections", "/deadlocks", "/sessions", "/group", "/files/",
+         "/files/shelf", "/history/", "/history/?show=locks", "/history/shelf", "/history/a")
 # These errors depend on the moment, and so do these members of the others.
 PASSING = ("not_master", "unavailable", "overloaded", "unknown_outcome", "too_old", "paused",
            "session_expired", "closed")
@@ -51,6 +56,7 @@ class Crowd:
         self.random = random.Random(f"{seed} crowd")
         self.ids = [int(cell.master().status()["cell_id"], 16) for cell in cells]
         self.clients = []
+        self.unleashed = False
         for cell in cells:
             identities = list(identities_of(cell))
             self.random.shuffle(identities)
@@ -83,6 +89,7 @@ class Crowd:
                                        client.cell.unused_address)
             client.requests.forges = forges
         self.allow_members()
+        self.unleashed = True
         for client in self.of(RIGHTLESS, USER):
             client.may_gain_rights = True
 
@@ -146,15 +153,32 @@ class Crowd:
         """The principal of the HTTP port has no right in the vault either."""
         if not replica.cell.row["http"]:
             return
+        is_console = replica.cell.row["http"] == "object"
+        has_tls = is_console and replica.cell.row["tls"]
+        if is_console and not self.unleashed:
+            self.visit(Visitor(replica, without_certificate() if has_tls else None))
         path, verb, host = (self.random.choice(values) for values in (
             PAGES, ("GET",) * 8 + ("HEAD", "POST"), (replica.http,) * 8 + ("foreign.test",)))
         with contextlib.suppress(ConnectionError, http.client.IncompleteRead):
             page = web.get(replica, path, verb, Host=host,
                            **self.random.choice(({}, web.OPENMETRICS)))
             assert page.status in ((405, 421) if verb == "POST" or host != replica.http else
-                                   (200, 404, 503)), (path, page)
+                                   (200, 404, 503, *((307,) if has_tls else ()))), (path, page)
             self.vault.search(f"{page.headers}{page.text}".encode())
             self.counts["a page is read"] += page.status == 200
+
+    def visit(self, visitor):
+        """Opens pages of the web console, some of them those of secrets."""
+        chooser = random.Random(f"{self.seed} {self.counts['the console is visited']}")
+        name = urllib.parse.quote(chooser.choice(NAMES).removeprefix("/ls/local/"))
+        session = chooser.choice(self.vault.sessions)[:16]
+        with contextlib.suppress(ConnectionError, http.client.IncompleteRead, ssl.SSLEOFError):
+            for path in (*chooser.sample(VIEWS, 2), f"/session/{session}",
+                         f"/{chooser.choice(('files', 'history', 'lock'))}/{name}"):
+                page = visitor.get(path, status=None)
+                assert page.status in (200, 403, 404, 503), page
+                self.vault.search(page.body)
+            self.counts["the console is visited"] += 1
 
     # ---------------------------------------------------------- exhaustive
 

@@ -45,6 +45,7 @@ SEEDS = range(int(_FIRST), int(_LAST or _FIRST) + 1)
 EVENTS_EACH = 3
 SITUATIONS = (
     *EVENTS, "a follower behind the log installs a snapshot", "a page is read",
+    "the console is visited",
     "a client is over its limit", "an existing and a missing secret are compared",
     "a client is forwarded", "a group is tried", "the late settings have a master",
     *(f"{kind} calls every method at a {role} replica"
