@@ -4,6 +4,7 @@
  *
  * The rights are those of a watch.  An event needs the read list that its node had at that time,
  * and its contents also need the lists that protect the name now (lease_history_guards()).
+ * Unlike a watch, the page also leaves out names that the visitor may no longer see.
  */
 #include "lockd/http/views/internal.h"
 
@@ -141,6 +142,12 @@ static void put_event(struct view *v, struct wire_buffer *b, const struct lease_
 
 /* ------------------------------------------------------------------- search */
 
+/* Whether the visitor could still learn the name by listing its directory, or by reading it. */
+static bool may_see_name(const struct view *v, struct bytes path)
+{
+    return view_may_read(v, path) || (path.size > 0 && view_may_read(v, lease_directory_of(path)));
+}
+
 static bool take_event(void *context, const struct lease_event *event)
 {
     struct view *v = context;
@@ -150,6 +157,9 @@ static bool take_event(void *context, const struct lease_event *event)
                             ? event->revision == h->revision
                             : is_about_lock(event->change) == (h->filter == SHOWS_LOCKS);
     if (!wanted || !reader->is_listed(reader->context, event->acl_read)) {
+        return true;
+    }
+    if (!may_see_name(v, event->path)) {
         return true;
     }
     v->more = view_is_full(v, h->revision != 0 ? LEASE_TXN_MAX : CHANGES_SHOWN);
