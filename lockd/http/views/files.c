@@ -192,8 +192,8 @@ static void put_quota(const struct view *v, struct wire_buffer *b, const struct 
     HTML(b, "</tr>\n");
 }
 
-/* The quotas that count the node: its own, its owner's, and those of the directories above it that
- * the visitor may read. */
+/* Shows the quotas of the node, of its owner, and of each directory above it that the visitor may
+ * read. */
 static void put_quotas(const struct view *v, struct wire_buffer *b)
 {
     struct lease_more more;

@@ -2,8 +2,8 @@
  *
  * history.c -- /history/NAME: the changes of a node and of all nodes below it, the newest first.
  *
- * The rights are those of a watch.  An event needs the read list that its node had at that time,
- * and its contents also need the lists that protect the name now (lease_history_guards()).
+ * As with a watch, the visitor must be on the read list that the node had at the time of the event.
+ * To see contents, it must also be on the lists that protect the name now (lease_history_guards()).
  * Unlike a watch, the page also leaves out names that the visitor may no longer see.
  */
 #include "lockd/http/views/internal.h"

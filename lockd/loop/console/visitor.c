@@ -2,9 +2,9 @@
  *
  * visitor.c -- who a visitor of the web console is, and which pages it may open.
  *
- * A visitor acts as the first of these, like a client: the principal of its credential, that of its
- * certificate, or that of the port.  A browser sends the credential as the password of HTTP's basic
- * authentication.  So the replica keeps no login state, and judges each request again.
+ * Like a client, a visitor gets its principal from its credential, else from its certificate, else
+ * from the port.  A browser sends the credential as the password of HTTP's basic authentication.
+ * So the replica keeps no login state, and judges each request again.
  */
 #include "lockd/loop/console/internal.h"
 

@@ -168,7 +168,7 @@ class Crowd:
             self.counts["a page is read"] += page.status == 200
 
     def visit(self, visitor):
-        """Opens pages of the web console, some of them those of secrets."""
+        """Opens pages of the web console, including the pages of secret nodes."""
         chooser = random.Random(f"{self.seed} {self.counts['the console is visited']}")
         name = urllib.parse.quote(chooser.choice(NAMES).removeprefix("/ls/local/"))
         session = chooser.choice(self.vault.sessions)[:16]
