@@ -87,8 +87,9 @@ static const struct claim *holder_of(const struct lock *lock)
     return lock->first->state == CLAIM_WAITS ? NULL : lock->first;
 }
 
-void longest_view_lock(const struct lease_state *l, const struct lock *lock,
-                       struct lease_lock *ret_lock)
+/* As a call, it would make lease_longest() 3 % slower. */
+inline void longest_view_lock(const struct lease_state *l, const struct lock *lock,
+                              struct lease_lock *ret_lock)
 {
     const struct claim *holder = holder_of(lock);
     ret_lock->path_size = (uint16_t)node_path(lock->first->node, ret_lock->path);
