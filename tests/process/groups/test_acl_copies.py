@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import pathlib
 from typing import Any
 
 from harness.cell import Cell
@@ -38,7 +39,7 @@ def refusal(client: Any, method: str, **params: Any) -> str | None:
 
 
 def stat(cell: Cell, name: str) -> Any:
-    with cell.client() as client:
+    with cell.client(ADMIN) as client:
         try:
             return client.read("node.stat", name=f"/ls/local/{name}")["stat"]
         except RpcError as error:
@@ -121,6 +122,63 @@ def _() -> None:
         wait_for("a refresh", is_refreshed, 30, every=0.5)
         group.kill("east")
         wait_for("the expiry", lambda: not stat(west, "acl/brief"), 30, every=0.2)
+
+
+def close_credentials(cell: Cell) -> pathlib.Path:
+    """Users can still read acl/.  Returns the file of an administrator's credential."""
+    file = cell.folder / "admin.credential"
+    ok(cell.admin("put", "acl/team", f"{ADMIN}\n"))
+    ok(cell.admin("put", "acl/admins", "list team\n"))
+    ok(cell.admin("credential", "create", "--file", file, ADMIN))
+    ok(cell.admin("acl", "set", "-r", "--read", "admins", "acl/credentials"))
+    return file
+
+
+def check_watch(watcher: Any) -> None:
+    """Reads events up to that of acl/users, which the copy makes readable after the credentials."""
+    while (event := watcher.event(20)[1])["kind"] != "acl_changed" or "users" not in event["name"]:
+        assert "credentials/" not in event["name"], event
+
+
+def check_joined(east: Cell, west: Cell) -> None:
+    assert stat(west, "acl")["children"] == stat(east, "acl")["children"]
+    with west.master().connect() as user:
+        user.watch("/ls/prod/acl", scope="subtree", **{"from": 0})
+        check_watch(user)
+
+
+@case("a cell that joins shows users no credential's id, then or in its history")
+def _() -> None:
+    with Group("east", "west", "north") as group:
+        group.start()
+        east, west, north = group.cells.values()
+        file = close_credentials(east)
+        group.ctl("group", "create", "prod")
+        for cell, options, principal in ((west, (), ADMIN), (north, ("--credential", file), HOST)):
+            with cell.master().connect() as user:
+                user.watch("/ls/local/acl", scope="subtree", content=True)
+                ok(east.lockctl(*options, "group", "add", cell.endpoints, principal=principal))
+                check_watch(user)
+            check_joined(east, cell)
+
+
+@case("an interrupted copy keeps others out of acl/, and repeating the command finishes it")
+def _() -> None:
+    with Group("east", "west") as group:
+        group.start()
+        east, west = group.cells.values()
+        file = close_credentials(east)
+        group.ctl("group", "create", "prod")
+        add = ("--credential", file, "group", "add", west.endpoints)
+        for nodes in range(1, 7):
+            ok(west.root("quota", "--nodes", str(nodes), "/ls/local"))
+            done = east.lockctl(*add, principal=HOST)
+            assert done.returncode != 0 and b"quota" in done.stderr, done
+            with west.client("eve") as eve:
+                assert nodes == 1 or refusal(eve, "node.list", name="/ls/local/acl") == "denied"
+        ok(west.root("quota", "--nodes", "100", "/ls/local"))
+        ok(east.lockctl(*add, principal=HOST))
+        check_joined(east, west)
 
 
 main()

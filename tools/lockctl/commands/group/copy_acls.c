@@ -6,41 +6,27 @@
  * A node refers to its lists by name, and each list is a file in acl/.  This code writes all files
  * before it sets any node's ACL names, so no node refers to a missing list, and the operator's
  * credential is present before the cell requires it.  Obsolete lists are deleted last.  Every
- * request is safe to repeat, so running it again finishes an interrupted copy.
+ * request is safe to repeat, so running it again finishes an interrupted copy.  Until the files
+ * have their own ACL names, a temporary list protects them in a joining cell.
  *
  * A member's master copies the ACLs too (lockd/steward/acl_sync.h).  This code remains for a cell
  * that is joining, and for masters that run an older build or can't reach the root cell.
  */
 #include "tools/lockctl/commands/group/internal.h"
 
+#include "tools/lockctl/commands/group/acl_snapshot.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#define ROOT "/ls/local"
-#define ACLS ROOT "/acl"
 #define ADMINS ACLS "/admins"
 #define CREDENTIALS ACLS "/credentials/"
+#define TEMPORARY "lockctl-group-add" /* A list; see protect_joiner(). */
 
-/* PRINCIPAL_SIZE holds the longest principal (64 bytes) and a NUL.  RIGHT_WRITE is the index of the
- * write ACL in acl_node.lists. */
-enum { PRINCIPAL_SIZE = 65, RIGHT_WRITE = 1 };
-
-/* A node as read from a cell.  It owns its strings and its content; see free_node(). */
-struct acl_node {
-    char *name;
-    enum wire_kind kind;
-    struct wire_buffer content;
-    uint64_t ttl_ms; /* The node's time to live; 0 if it doesn't expire. */
-    char *lists[WIRE_RIGHTS];
-};
-
-/* One cell's root directory and all nodes of its acl/.  They are sorted by name, so the root
- * directory comes first, and each directory precedes its children. */
-struct acl_snapshot {
-    struct acl_node *nodes;
-    size_t count, capacity;
-};
+/* PRINCIPAL_SIZE holds the longest principal (64 bytes) and a NUL.  The rights are indexes of
+ * acl_node.lists. */
+enum { PRINCIPAL_SIZE = 65, RIGHT_READ = 0, RIGHT_WRITE = 1 };
 
 struct acl_sync {
     const struct lockctl *ctl;
@@ -55,199 +41,7 @@ static enum exit_code out_of_memory(const struct lockctl *ctl)
     return EXIT_OTHER;
 }
 
-static struct wire_request request_for(enum operation method, const char *name)
-{
-    struct wire_request request = remote_request(method);
-    request.name = text_of(name);
-    return request;
-}
-
-/* Sends a request to the cell, and prints an error if it fails.  "No such node" and "exists" count
- * as success, because clients may change the ACLs during the copy.  `lockctl group` compares the
- * two cells' ACLs again afterwards. */
-static enum exit_code call(const struct lockctl *ctl, struct remote *r,
-                           struct wire_request *request, struct wire_reply *ret_reply)
-{
-    const enum exit_code code = remote_ask(r, request, ret_reply);
-    if (code != EXIT_DONE) {
-        return code;
-    }
-    const enum wire_error error = ret_reply->error;
-    if (error == WIRE_OK || error == WIRE_NO_NODE || error == WIRE_EXISTS) {
-        return EXIT_DONE;
-    }
-    const bool denied = error == WIRE_DENIED;
-    print_error(ctl, /* name= */ NULL, "copying %.*s: the cell at %s refuses: %.*s%s",
-                width(request->name), request->name.data, remote_endpoints(r),
-                width(ret_reply->message), ret_reply->message.data,
-                denied ? "; you need all three rights on each node that differs, and must be "
-                         "able to read all of acl"
-                       : "");
-    return denied ? EXIT_DENIED : error == WIRE_OVERLOADED ? EXIT_AGAIN : EXIT_OTHER;
-}
-
-/* ----------------------------------------------------------------- reading */
-
-static void free_node(struct acl_node *node)
-{
-    free(node->name);
-    wire_buffer_free(&node->content);
-    for (size_t i = 0; i < WIRE_RIGHTS; i++) {
-        free(node->lists[i]);
-    }
-}
-
-static void free_tree(struct acl_snapshot *tree)
-{
-    for (size_t i = 0; i < tree->count; i++) {
-        free_node(&tree->nodes[i]);
-    }
-    free(tree->nodes);
-}
-
-/* Appends a node named `directory`/`child` to the tree, or `directory` itself if `child` is empty.
- * Returns false if out of memory. */
-static bool add_node(struct acl_snapshot *tree, const char *directory, struct wire_text child)
-{
-    if (tree->count == tree->capacity) {
-        const size_t capacity = 2 * tree->capacity + 16;
-        struct acl_node *nodes = realloc(tree->nodes, capacity * sizeof *nodes);
-        if (nodes == NULL) {
-            return false;
-        }
-        tree->nodes = nodes;
-        tree->capacity = capacity;
-    }
-    char *name = NULL;
-    if (asprintf(&name, "%s%s%.*s", directory, child.size > 0 ? "/" : "", width(child),
-                 child.data) < 0) {
-        return false;
-    }
-    tree->nodes[tree->count++] = (struct acl_node){.name = name};
-    return true;
-}
-
-static enum exit_code read_lists(const struct lockctl *ctl, struct remote *r,
-                                 struct acl_node *node)
-{
-    struct wire_request request = request_for(OP_NODE_GET_ACL, node->name);
-    struct wire_reply reply;
-    const enum exit_code code = call(ctl, r, &request, &reply);
-    if (code != EXIT_DONE || reply.error != WIRE_OK) {
-        node->kind = WIRE_KIND_NONE;
-        return code;
-    }
-    for (size_t i = 0; i < WIRE_RIGHTS; i++) {
-        node->lists[i] =
-            strndup(reply.acl[i].size == 0 ? "" : reply.acl[i].data, reply.acl[i].size);
-        if (node->lists[i] == NULL) {
-            return out_of_memory(ctl);
-        }
-    }
-    return EXIT_DONE;
-}
-
-/* Reads the metadata and content of `node->name` from the cell, and the names of the ACLs that
- * protect it.  If the node doesn't exist there, `node->kind` stays WIRE_KIND_NONE. */
-static enum exit_code read_node(const struct lockctl *ctl, struct remote *r,
-                                struct acl_node *node)
-{
-    struct wire_request request = request_for(OP_NODE_STAT, node->name);
-    struct wire_reply reply;
-    enum exit_code code = call(ctl, r, &request, &reply);
-    if (code != EXIT_DONE || reply.error != WIRE_OK) {
-        return code;
-    }
-    if (reply.stat.ephemeral) {
-        print_error(ctl, /* name= */ NULL,
-                    "%s in the cell at %s is ephemeral, so a copy would outlast it; close it, "
-                    "and repeat the command",
-                    node->name + sizeof ROOT, remote_endpoints(r));
-        return EXIT_CONFLICT;
-    }
-    node->kind = reply.stat.kind;
-    node->ttl_ms = reply.ttl_ms;
-    if (reply.stat.size > 0) {
-        request = request_for(OP_NODE_GET, node->name);
-        code = call(ctl, r, &request, &reply);
-        if (code == EXIT_DONE && reply.error == WIRE_OK && reply.content.size > 0) {
-            wire_append(&node->content, reply.content.data, reply.content.size);
-        }
-    }
-    if (code != EXIT_DONE || node->content.failed) {
-        return code != EXIT_DONE ? code : out_of_memory(ctl);
-    }
-    return read_lists(ctl, r, node);
-}
-
-static enum exit_code add_children(const struct lockctl *ctl, struct remote *r,
-                                   struct acl_snapshot *tree, const char *directory)
-{
-    struct wire_request request = request_for(OP_NODE_LIST, directory);
-    for (;;) {
-        struct wire_reply reply;
-        const enum exit_code code = call(ctl, r, &request, &reply);
-        if (code != EXIT_DONE || reply.error != WIRE_OK) {
-            return code;
-        }
-        for (uint32_t i = 0; i < reply.children_count; i++) {
-            if (!add_node(tree, directory, reply.children[i].name)) {
-                return out_of_memory(ctl);
-            }
-        }
-        if (!reply.more || reply.children_count == 0) {
-            return EXIT_DONE;
-        }
-        request.after = text_of(tree->nodes[tree->count - 1].name + strlen(directory) + 1);
-    }
-}
-
-static int compare_nodes(const void *a, const void *b)
-{
-    return strcmp(((const struct acl_node *)a)->name, ((const struct acl_node *)b)->name);
-}
-
-static enum exit_code read_tree(const struct lockctl *ctl, struct remote *r,
-                                struct acl_snapshot *tree)
-{
-    if (!add_node(tree, ROOT, text_of("")) || !add_node(tree, ACLS, text_of(""))) {
-        return out_of_memory(ctl);
-    }
-    /* For the root directory, read only the names of its ACLs, not its content or children. */
-    tree->nodes[0].kind = WIRE_DIRECTORY;
-    for (size_t i = 0; i < tree->count; i++) {
-        enum exit_code code = (i == 0 ? read_lists : read_node)(ctl, r, &tree->nodes[i]);
-        if (code == EXIT_DONE && i > 0 && tree->nodes[i].kind == WIRE_DIRECTORY) {
-            code = add_children(ctl, r, tree, tree->nodes[i].name);
-        }
-        if (code != EXIT_DONE) {
-            return code;
-        }
-    }
-    size_t count = 0;
-    for (size_t i = 0; i < tree->count; i++) {
-        if (tree->nodes[i].kind == WIRE_KIND_NONE) {
-            free_node(&tree->nodes[i]);
-        } else {
-            tree->nodes[count++] = tree->nodes[i];
-        }
-    }
-    tree->count = count;
-    qsort(tree->nodes, tree->count, sizeof *tree->nodes, compare_nodes);
-    return EXIT_DONE;
-}
-
 /* ---------------------------------------------------------------- comparing */
-
-/* Returns the node in `tree` that has the same name and kind as `node`, or NULL if there is
- * none. */
-static const struct acl_node *counterpart(const struct acl_snapshot *tree,
-                                          const struct acl_node *node)
-{
-    const struct acl_node *other =
-        bsearch(node, tree->nodes, tree->count, sizeof *node, compare_nodes);
-    return other != NULL && other->kind == node->kind ? other : NULL;
-}
 
 static bool same_content(const struct acl_node *a, const struct acl_node *b)
 {
@@ -284,18 +78,20 @@ static bool is_initial_list(const struct acl_node *node)
  * replaced. */
 static enum exit_code check_joiner(const struct acl_sync *c)
 {
-    struct wire_request request = request_for(OP_NODE_STAT, ROOT);
+    struct wire_request request = acl_request(OP_NODE_STAT, ROOT);
     struct wire_reply reply;
-    const enum exit_code code = call(c->ctl, c->to, &request, &reply);
+    const enum exit_code code = acl_call(c->ctl, c->to, &request, &reply);
     if (code != EXIT_DONE) {
         return code;
     }
     /* The cell has data if its root directory contains anything besides acl/. */
     const bool has_data = reply.stat.children > 1;
     for (size_t i = c->found.count; i-- > 0;) {
-        const struct acl_node *node = &c->found.nodes[i], *wanted = counterpart(&c->wanted, node);
-        const bool is_empty_top = strcmp(node->name, ACLS) == 0 && node->content.size == 0;
-        if (!is_empty_top && (has_data || !is_initial_list(node)) &&
+        const struct acl_node *node = &c->found.nodes[i];
+        const struct acl_node *wanted = acl_snapshot_find(&c->wanted, node);
+        const bool is_from_copy = (strcmp(node->name, ACLS) == 0 && node->content.size == 0) ||
+                                  strcmp(node->name, ACLS "/" TEMPORARY) == 0;
+        if (!is_from_copy && (has_data || !is_initial_list(node)) &&
             (wanted == NULL || !same_content(node, wanted))) {
             print_error(
                 c->ctl, /* name= */ NULL,
@@ -381,10 +177,10 @@ static enum exit_code delete_nodes(struct acl_sync *c, bool in_the_way)
     enum exit_code code = EXIT_DONE;
     for (size_t i = c->found.count; i-- > 0 && code == EXIT_DONE;) {
         const struct acl_node *node = &c->found.nodes[i];
-        if (counterpart(&c->wanted, node) == NULL && is_in_the_way(c, node) == in_the_way) {
-            struct wire_request request = request_for(OP_NODE_DELETE, node->name);
+        if (acl_snapshot_find(&c->wanted, node) == NULL && is_in_the_way(c, node) == in_the_way) {
+            struct wire_request request = acl_request(OP_NODE_DELETE, node->name);
             struct wire_reply reply;
-            code = call(c->ctl, c->to, &request, &reply);
+            code = acl_call(c->ctl, c->to, &request, &reply);
         }
     }
     return code;
@@ -406,11 +202,12 @@ static enum exit_code write_contents(struct acl_sync *c, bool administrators)
 {
     enum exit_code code = EXIT_DONE;
     for (size_t i = 0; i < c->wanted.count && code == EXIT_DONE; i++) {
-        const struct acl_node *node = &c->wanted.nodes[i], *found = counterpart(&c->found, node);
+        const struct acl_node *node = &c->wanted.nodes[i];
+        const struct acl_node *found = acl_snapshot_find(&c->found, node);
         if (lists_administrators(c, node) == administrators &&
             (found == NULL || !same_content(node, found))) {
             struct wire_request request =
-                request_for(found == NULL ? OP_NODE_CREATE : OP_NODE_PUT, node->name);
+                acl_request(found == NULL ? OP_NODE_CREATE : OP_NODE_PUT, node->name);
             struct wire_reply reply;
             request.kind = node->kind;
             request.ttl_ms = node->ttl_ms;
@@ -418,7 +215,7 @@ static enum exit_code write_contents(struct acl_sync *c, bool administrators)
             request.content = node->content.size == 0
                                   ? text_of("")
                                   : (struct wire_text){node->content.data, node->content.size};
-            code = call(c->ctl, c->to, &request, &reply);
+            code = acl_call(c->ctl, c->to, &request, &reply);
         }
     }
     return code;
@@ -426,11 +223,72 @@ static enum exit_code write_contents(struct acl_sync *c, bool administrators)
 
 static struct wire_request set_lists(const struct acl_node *node)
 {
-    struct wire_request request = request_for(OP_NODE_SET_ACL, node->name);
+    struct wire_request request = acl_request(OP_NODE_SET_ACL, node->name);
     for (size_t right = 0; right < WIRE_RIGHTS; right++) {
         request.acl[right] = text_of(node->lists[right]);
     }
     return request;
+}
+
+static enum exit_code commit(struct remote *r, const struct wire_request *operations,
+                             uint32_t count)
+{
+    struct wire_request request = remote_request(OP_NODE_TXN);
+    struct wire_reply reply;
+    request.then = operations;
+    request.then_count = count;
+    const enum exit_code code = remote_ask(r, &request, &reply);
+    return code != EXIT_DONE || reply.error == WIRE_OK ? code : remote_refused(r, &reply);
+}
+
+/* Returns true if the copy would create nodes in a joining cell that clients other than its
+ * administrators could read, while the source has administrators. */
+static bool would_expose(const struct acl_sync *c)
+{
+    if (!c->joining || c->wanted.count < 2 || c->wanted.nodes[1].lists[RIGHT_WRITE][0] == 0) {
+        return false;
+    }
+    char *const *lists = c->found.count < 2 ? NULL : c->found.nodes[1].lists;
+    if (lists != NULL && lists[RIGHT_READ][0] != 0 &&
+        strcmp(lists[RIGHT_READ], lists[RIGHT_WRITE]) == 0) {
+        return false;
+    }
+    for (size_t i = 0; i < c->wanted.count; i++) {
+        if (acl_snapshot_find(&c->found, &c->wanted.nodes[i]) == NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A new node inherits the ACL names of its directory, and its first event keeps them forever.  So
+ * before a joining cell receives any list or credential, this function gives its acl/ a temporary
+ * list.  That list admits the operator, with and without the credential, and later the group's
+ * administrators.  The copy deletes it at its end, like any obsolete list. */
+static enum exit_code protect_joiner(struct acl_sync *c)
+{
+    char here[PRINCIPAL_SIZE] = "", there[PRINCIPAL_SIZE] = "";
+    char content[2 * PRINCIPAL_SIZE + WIRE_ACL_NAME_MAX + sizeof "list \n"];
+    enum exit_code code = ask_principal(c->from, here);
+    code = code != EXIT_DONE ? code : ask_principal(c->to, there);
+    snprintf(content, sizeof content, "%s\n%s\nlist %s\n", here, there,
+             c->wanted.nodes[1].lists[RIGHT_WRITE]);
+
+    struct wire_request request = acl_request(OP_NODE_CREATE, ACLS);
+    struct wire_reply reply;
+    request.kind = WIRE_DIRECTORY;
+    code = code != EXIT_DONE ? code : acl_call(c->ctl, c->to, &request, &reply);
+
+    struct acl_node file = {.name = ACLS "/" TEMPORARY, .lists = {TEMPORARY, TEMPORARY, TEMPORARY}};
+    struct acl_node directory = file;
+    directory.name = ACLS;
+    struct wire_request steps[] = {acl_request(OP_NODE_PUT, file.name), set_lists(&file),
+                                   set_lists(&directory)};
+    steps[0].has_content = true;
+    steps[0].content = text_of(content);
+    code = code != EXIT_DONE ? code : commit(c->to, steps, sizeof steps / sizeof steps[0]);
+    acl_snapshot_free(&c->found);
+    return code != EXIT_DONE ? code : acl_snapshot_read(c->ctl, c->to, &c->found);
 }
 
 /* Starts using the operator's credential at a joining cell, now that the credential's file has been
@@ -445,22 +303,18 @@ static enum exit_code resume_credential(struct acl_sync *c)
     char top[] = ACLS, file[sizeof CREDENTIALS + CREDENTIAL_ID];
     snprintf(file, sizeof file, CREDENTIALS "%016" PRIx64, remote_credential_id(c->to));
     const struct acl_node *directory =
-        counterpart(&c->wanted, &(struct acl_node){.name = top, .kind = WIRE_DIRECTORY});
+        acl_snapshot_find(&c->wanted, &(struct acl_node){.name = top, .kind = WIRE_DIRECTORY});
     const struct acl_node *own =
-        counterpart(&c->wanted, &(struct acl_node){.name = file, .kind = WIRE_FILE});
+        acl_snapshot_find(&c->wanted, &(struct acl_node){.name = file, .kind = WIRE_FILE});
     if (directory == NULL || own == NULL) {
         print_error(c->ctl, /* name= */ NULL, "the cell at %s doesn't have your credential",
                     remote_endpoints(c->from));
         return EXIT_DENIED;
     }
     const struct wire_request both[] = {set_lists(directory), set_lists(own)};
-    struct wire_request request = remote_request(OP_NODE_TXN);
-    struct wire_reply reply;
-    request.then = both;
-    request.then_count = sizeof both / sizeof both[0];
-    const enum exit_code code = remote_ask(c->to, &request, &reply);
-    if (code != EXIT_DONE || reply.error != WIRE_OK) {
-        return code != EXIT_DONE ? code : remote_refused(c->to, &reply);
+    const enum exit_code code = commit(c->to, both, sizeof both / sizeof both[0]);
+    if (code != EXIT_DONE) {
+        return code;
     }
     return remote_use_credential(c->to, /* uses= */ true) ? check_principal(c)
                                                           : out_of_memory(c->ctl);
@@ -475,11 +329,11 @@ static enum exit_code write_lists(struct acl_sync *c)
     enum exit_code code = EXIT_DONE;
     for (size_t i = 1; i <= c->wanted.count && code == EXIT_DONE; i++) {
         const struct acl_node *node = &c->wanted.nodes[i % c->wanted.count],
-                              *found = counterpart(&c->found, node);
+                              *found = acl_snapshot_find(&c->found, node);
         if (found == NULL || !same_lists(node, found)) {
             struct wire_request request = set_lists(node);
             struct wire_reply reply;
-            code = call(c->ctl, c->to, &request, &reply);
+            code = acl_call(c->ctl, c->to, &request, &reply);
         }
     }
     return code;
@@ -490,17 +344,18 @@ enum exit_code copy_acls(const struct lockctl *ctl, struct remote *from, struct 
 {
     struct acl_sync c = {.ctl = ctl, .from = from, .to = to, .joining = joining};
     /* The copies first: a change that another writer copies meanwhile must not be undone. */
-    enum exit_code code = read_tree(ctl, to, &c.found);
-    code = code != EXIT_DONE ? code : read_tree(ctl, from, &c.wanted);
+    enum exit_code code = acl_snapshot_read(ctl, to, &c.found);
+    code = code != EXIT_DONE ? code : acl_snapshot_read(ctl, from, &c.wanted);
     code = code != EXIT_DONE || !joining ? code : check_joiner(&c);
     code = code != EXIT_DONE ? code : check_principal(&c);
+    code = code != EXIT_DONE || !would_expose(&c) ? code : protect_joiner(&c);
     code = code != EXIT_DONE ? code : delete_nodes(&c, /* in_the_way= */ true);
     code = code != EXIT_DONE ? code : write_contents(&c, /* administrators= */ false);
     code = code != EXIT_DONE ? code : write_contents(&c, /* administrators= */ true);
     code = code != EXIT_DONE ? code : resume_credential(&c);
     code = code != EXIT_DONE ? code : write_lists(&c);
     code = code != EXIT_DONE ? code : delete_nodes(&c, /* in_the_way= */ false);
-    free_tree(&c.wanted);
-    free_tree(&c.found);
+    acl_snapshot_free(&c.wanted);
+    acl_snapshot_free(&c.found);
     return code;
 }
