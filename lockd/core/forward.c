@@ -36,9 +36,9 @@ bool forward_view_update(struct forward_view *view, const struct paxos_status *s
         .self = self,
         .master = status->master == self ? 0 : status->master,
         .serving = status->serving,
-        /* A cell has no level until it is formed. */
-        .supported =
-            status->members->level >= PAXOS_LEVEL_FORWARDING || status->members->number == 0,
+        /* A replica doesn't know the level until its cell is formed, or until it has joined. */
+        .supported = status->members->level >= PAXOS_LEVEL_FORWARDING || status->cell == 0 ||
+                     status->members->number == 0,
         .stopping = stopping,
         .lease_ms = (uint32_t)min_of(max_of(lease_ms, FORWARD_LEASE_MS_MIN), FORWARD_LEASE_MS_MAX),
         .lost_ms = before.self == 0 || has_master(&before) ? now_ms : before.lost_ms,

@@ -16,7 +16,7 @@
 enum { SELF = 1, LEASE_MS = 500, STEPS_MAX = 10 };
 
 enum input { END, BEGIN, BEGIN_LINK, LOOK, ACCEPTED, LOST, REFUSED, VIEW_ONLY };
-enum condition { USUAL, ELECTED /* but not serving yet */, STOPPING, OLD_LEVEL };
+enum condition { USUAL, ELECTED /* but not serving yet */, STOPPING, OLD_LEVEL, FORMING };
 
 struct step {
     uint64_t now_ms;
@@ -79,6 +79,7 @@ static const struct story {
         STEP(9000, 2, LOOK, NOTHING, NEVER)}},
     {"an old member prevents forwarding", {STEP(0, 2, BEGIN, FAIL, NEVER, OLD_LEVEL)}},
     {"... but not the master's own service", {STEP(0, SELF, BEGIN, SERVE, NEVER, OLD_LEVEL)}},
+    {"a new cell's level isn't known yet", {STEP(0, 2, BEGIN, DIAL, 2000, FORMING)}},
     {"a master that stops takes no connection", {STEP(0, SELF, BEGIN, FAIL, NEVER, STOPPING)}},
     {"a deposed master dismisses its own clients", {
         STEP(0, SELF, BEGIN, SERVE, NEVER),
@@ -96,9 +97,11 @@ static const struct story {
 
 static bool update(struct forward_view *view, const struct step *s, uint32_t lease_ms)
 {
+    const bool formed = s->condition != FORMING;
     const struct paxos_members members = {
-        .number = 1, .level = PAXOS_LEVEL_FORWARDING - (s->condition == OLD_LEVEL)};
-    const struct paxos_status status = {.master = s->master,
+        .number = 1, .level = formed ? PAXOS_LEVEL_FORWARDING - (s->condition == OLD_LEVEL) : 0};
+    const struct paxos_status status = {.cell = formed,
+                                        .master = s->master,
                                         .serving = s->master == SELF && s->condition != ELECTED,
                                         .members = &members};
     return forward_view_update(view, &status, SELF, lease_ms, s->condition == STOPPING, s->now_ms);
