@@ -179,8 +179,8 @@ static void print_list(struct view *v, struct wire_buffer *b)
     }
     put_pager(v, b, v->more ? &after : NULL);
     if (!v->source->is_operator) {
-        HTML(b, "<p class=\"more\">Only operators see all sessions. You see those of your own "
-                "principal, and those with locks that you may read.</p>\n");
+        HTML(b, "<p class=\"more\">Only operators see all sessions. You see your own "
+                "principal's sessions, and sessions with locks that you may read.</p>\n");
     }
     put_only_this_cell(v, b, "sessions");
     HTML(b, "</section>\n");

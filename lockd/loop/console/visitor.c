@@ -153,8 +153,8 @@ static void admit_to_page(struct visit *visit)
     if (!browses && !signs_in && strcmp(path, "/") != 0) {
         refuse(
             visit, 404, "There is no such page",
-            "The pages of a name are <code>/files/NAME</code>, <code>/history/NAME</code> and "
-            "<code>/lock/NAME</code>, and that of a session is <code>/session/ID</code>. "
+            "To see a node, open <code>/files/NAME</code>, <code>/history/NAME</code> or "
+            "<code>/lock/NAME</code>. To see a session, open <code>/session/ID</code>. "
             "Monitoring uses <code>/metrics</code>, <code>/livez</code>, <code>/readyz</code> and "
             "<code>/masterz</code>.");
     } else if (browses && config->browse == CONFIG_BROWSE_NOBODY) {
