@@ -6,7 +6,7 @@
 #     tools/test.sh         unit tests, transcripts, simulated cells and cells of real daemons, with
 #                           the build in build/; about five minutes on two processors
 #     tools/test.sh --all   all the rest: the slow tests, sanitizers, static analysis, thousands of
-#                           seeds, models, mutants, chaos and packages; about 35 minutes
+#                           seeds, models, mutants, chaos and packages; about 40 minutes
 #
 # A commit always gets the same checks, and none has a second try.  tools/nightly.sh runs new seeds.
 # The last line is `N passed, N failed`, followed by `, N skipped` if cases were skipped.
