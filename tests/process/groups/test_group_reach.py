@@ -12,7 +12,7 @@ from harness.group import Group
 from harness.outcome import fails, ok
 from harness.protection import ADMIN
 from harness.rpc import Connection, RpcError
-from harness.tap import case, main
+from harness.tap import case, main, wait_for
 
 
 def copy_in(cell: Cell, name: str) -> Any:
@@ -32,6 +32,17 @@ def same(group: Group, name: str) -> Any:
     return first
 
 
+def wait_for_first_pass(group: Group) -> None:
+    """A master's first comparison of the lists gives clients no time to copy their own changes.
+    A client that has just given up its right can then no longer confirm its copy."""
+    members = [cell for cell in group.cells.values() if cell is not group.root]
+    for cell in members:
+        with cell.client(ADMIN) as client:
+            client.call("node.put", name="/ls/local/acl/stray", content="")
+    wait_for("the masters to delete a stray list",
+             lambda: not any(copy_in(cell, "acl/stray") for cell in members), 20)
+
+
 @case("each write of an access list reaches all cells, or names the one that lacks it")
 def _() -> None:
     with Group("east", "west", "north") as group:
@@ -43,6 +54,7 @@ def _() -> None:
         group.form("west")
         admin("put", "/ls/prod/acl/early", "bob", endpoints=group["west"].endpoints)
         group.ctl("group", "add", group["north"].endpoints)
+        wait_for_first_pass(group)
         admin("put", "/ls/prod/acl/early", "carol", "/ls/prod/acl/inbox", "bob\nadmin")
         admin("acl", "set", "--read", "admins", "--write", "inbox", "acl/inbox")
         assert same(group, "acl/early")[0] == "carol"
