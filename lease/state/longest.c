@@ -87,9 +87,8 @@ static const struct claim *holder_of(const struct lock *lock)
     return lock->first->state == CLAIM_WAITS ? NULL : lock->first;
 }
 
-/* As a call, it would make lease_longest() 3 % slower. */
-inline void longest_view_lock(const struct lease_state *l, const struct lock *lock,
-                              struct lease_lock *ret_lock)
+static inline void view_lock(const struct lease_state *l, const struct lock *lock,
+                             struct lease_lock *ret_lock)
 {
     const struct claim *holder = holder_of(lock);
     ret_lock->path_size = (uint16_t)node_path(lock->first->node, ret_lock->path);
@@ -104,6 +103,13 @@ inline void longest_view_lock(const struct lease_state *l, const struct lock *lo
          claim != NULL && ret_lock->waiters_count < LEASE_WAITERS_SHOWN; claim = claim->next) {
         ret_lock->waiters[ret_lock->waiters_count++] = claim_view(l, claim);
     }
+}
+
+/* lease_longest() would take 3 % more instructions if it called this function. */
+void longest_view_lock(const struct lease_state *l, const struct lock *lock,
+                       struct lease_lock *ret_lock)
+{
+    view_lock(l, lock, ret_lock);
 }
 
 static bool may_read(const struct lease_reader *reader, const struct node *node)
@@ -126,7 +132,7 @@ uint32_t lease_longest(const struct lease_state *l, enum lease_longest which,
         const struct lock *lock = held ? HEAP_ELEMENT(link, const struct lock, by_holding)
                                        : HEAP_ELEMENT(link, const struct lock, by_waiting);
         if (may_read(reader, lock->first->node)) {
-            longest_view_lock(l, lock, &ret_locks[count]);
+            view_lock(l, lock, &ret_locks[count]);
             count++;
         }
     }
