@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static enum exit_code out_of_memory(const struct lockctl *ctl)
+enum exit_code acl_out_of_memory(const struct lockctl *ctl)
 {
     print_error(ctl, /* name= */ NULL, "out of memory");
     return EXIT_OTHER;
@@ -95,7 +95,7 @@ static enum exit_code read_lists(const struct lockctl *ctl, struct remote *r,
         node->lists[i] =
             strndup(reply.acl[i].size == 0 ? "" : reply.acl[i].data, reply.acl[i].size);
         if (node->lists[i] == NULL) {
-            return out_of_memory(ctl);
+            return acl_out_of_memory(ctl);
         }
     }
     return EXIT_DONE;
@@ -129,7 +129,7 @@ static enum exit_code read_node(const struct lockctl *ctl, struct remote *r,
         }
     }
     if (code != EXIT_DONE || node->content.failed) {
-        return code != EXIT_DONE ? code : out_of_memory(ctl);
+        return code != EXIT_DONE ? code : acl_out_of_memory(ctl);
     }
     return read_lists(ctl, r, node);
 }
@@ -146,7 +146,7 @@ static enum exit_code add_children(const struct lockctl *ctl, struct remote *r,
         }
         for (uint32_t i = 0; i < reply.children_count; i++) {
             if (!add_node(tree, directory, reply.children[i].name)) {
-                return out_of_memory(ctl);
+                return acl_out_of_memory(ctl);
             }
         }
         if (!reply.more || reply.children_count == 0) {
@@ -165,7 +165,7 @@ enum exit_code acl_snapshot_read(const struct lockctl *ctl, struct remote *r,
                                  struct acl_snapshot *tree)
 {
     if (!add_node(tree, ROOT, text_of("")) || !add_node(tree, ACLS, text_of(""))) {
-        return out_of_memory(ctl);
+        return acl_out_of_memory(ctl);
     }
     /* For the root directory, read only the names of its ACLs, not its content or children. */
     tree->nodes[0].kind = WIRE_DIRECTORY;

@@ -40,6 +40,9 @@ void acl_snapshot_free(struct acl_snapshot *tree);
 const struct acl_node *acl_snapshot_find(const struct acl_snapshot *tree,
                                          const struct acl_node *node);
 
+/* Prints the error, and returns its exit code. */
+enum exit_code acl_out_of_memory(const struct lockctl *ctl);
+
 struct wire_request acl_request(enum operation method, const char *name);
 
 /* Sends a request to the cell, and prints an error if it fails.  "No such node" and "exists" count

@@ -6,8 +6,9 @@
  * A node refers to its lists by name, and each list is a file in acl/.  This code writes all files
  * before it sets any node's ACL names, so no node refers to a missing list, and the operator's
  * credential is present before the cell requires it.  Obsolete lists are deleted last.  Every
- * request is safe to repeat, so running it again finishes an interrupted copy.  Until the files
- * have their own ACL names, a temporary list protects them in a joining cell.
+ * request is safe to repeat, so running it again finishes an interrupted copy.
+ *
+ * In a joining cell, a temporary list protects the new files until they get their own ACL names.
  *
  * A member's master copies the ACLs too (lockd/steward/acl_sync.h).  This code remains for a cell
  * that is joining, and for masters that run an older build or can't reach the root cell.
@@ -34,12 +35,6 @@ struct acl_sync {
     bool joining;
     struct acl_snapshot wanted, found;
 };
-
-static enum exit_code out_of_memory(const struct lockctl *ctl)
-{
-    print_error(ctl, /* name= */ NULL, "out of memory");
-    return EXIT_OTHER;
-}
 
 /* ---------------------------------------------------------------- comparing */
 
@@ -241,8 +236,8 @@ static enum exit_code commit(struct remote *r, const struct wire_request *operat
     return code != EXIT_DONE || reply.error == WIRE_OK ? code : remote_refused(r, &reply);
 }
 
-/* Returns true if the copy would create nodes in a joining cell that clients other than its
- * administrators could read, while the source has administrators. */
+/* Returns true if the group is protected, and the copy would create nodes in a joining cell whose
+ * acl/ is readable by more clients than its administrators.  In a snapshot, acl/ is nodes[1]. */
 static bool would_expose(const struct acl_sync *c)
 {
     if (!c->joining || c->wanted.count < 2 || c->wanted.nodes[1].lists[RIGHT_WRITE][0] == 0) {
@@ -261,10 +256,10 @@ static bool would_expose(const struct acl_sync *c)
     return false;
 }
 
-/* A new node inherits the ACL names of its directory, and its first event keeps them forever.  So
- * before a joining cell receives any list or credential, this function gives its acl/ a temporary
- * list.  That list admits the operator, with and without the credential, and later the group's
- * administrators.  The copy deletes it at its end, like any obsolete list. */
+/* A new node inherits the read list of its directory, and that list decides who sees the event of
+ * its creation.  So before a joining cell receives any list or credential, this function gives its
+ * acl/ a temporary list.  That list admits the operator's principals in both cells, and the group's
+ * administrators once their list has arrived.  The copy deletes it last, like any obsolete list. */
 static enum exit_code protect_joiner(struct acl_sync *c)
 {
     char here[PRINCIPAL_SIZE] = "", there[PRINCIPAL_SIZE] = "";
@@ -317,7 +312,7 @@ static enum exit_code resume_credential(struct acl_sync *c)
         return code;
     }
     return remote_use_credential(c->to, /* uses= */ true) ? check_principal(c)
-                                                          : out_of_memory(c->ctl);
+                                                          : acl_out_of_memory(c->ctl);
 }
 
 /* Gives each node in the destination the same ACLs as in the source, starting with acl/ and ending
