@@ -105,7 +105,7 @@ static inline void view_lock(const struct lease_state *l, const struct lock *loc
     }
 }
 
-/* lease_longest() would take 3 % more instructions if it called this function. */
+/* A wrapper, so that lease_longest() can inline view_lock().  That saves 3 % of its work. */
 void longest_view_lock(const struct lease_state *l, const struct lock *lock,
                        struct lease_lock *ret_lock)
 {

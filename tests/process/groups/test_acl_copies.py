@@ -125,7 +125,8 @@ def _() -> None:
 
 
 def close_credentials(cell: Cell) -> pathlib.Path:
-    """Users can still read acl/.  Returns the file of an administrator's credential."""
+    """Hides acl/credentials from users, who can still read the rest of acl/.  Returns the file of
+    a credential for ADMIN, who is an administrator only through an included list."""
     file = cell.folder / "admin.credential"
     ok(cell.admin("put", "acl/team", f"{ADMIN}\n"))
     ok(cell.admin("put", "acl/admins", "list team\n"))
@@ -135,7 +136,8 @@ def close_credentials(cell: Cell) -> pathlib.Path:
 
 
 def check_watch(watcher: Any) -> None:
-    """Reads events up to that of acl/users, which the copy makes readable after the credentials."""
+    """Fails if an event names a credential.  The copy sets the lists of acl/users after those of
+    all credentials, so that event ends the check."""
     while (event := watcher.event(20)[1])["kind"] != "acl_changed" or "users" not in event["name"]:
         assert "credentials/" not in event["name"], event
 
@@ -147,7 +149,7 @@ def check_joined(east: Cell, west: Cell) -> None:
         check_watch(user)
 
 
-@case("a cell that joins shows users no credential's id, then or in its history")
+@case("a cell that joins shows users no credential, during the copy or in its history")
 def _() -> None:
     with Group("east", "west", "north") as group:
         group.start()
