@@ -372,6 +372,9 @@ void call_free(struct call *c)
     if (c->wrapped != NULL) {
         free(c->wrapped);
     }
+    if (c->last_refusal != NULL) {
+        free(c->last_refusal);
+    }
     free(c);
 }
 
@@ -639,6 +642,7 @@ void call_tick(struct call *c, uint64_t now_ms)
         }
         if (c->engine->group != NULL) {
             twophase_call_timed_out(c);
+            refusal_call_timed_out(c);
         }
         call_end(c, now_ms,
                  call_abandoned_rc(c, c->too_old ? LOCKD_E_TOO_OLD : LOCKD_E_UNAVAILABLE));

@@ -136,6 +136,7 @@ struct call {
     uint64_t withdrawn;
     uint32_t retries;
     uint32_t refusals; /* The number of backoffs after `moved` or `paused`. */
+    char *last_refusal; /* The cell's text for the last of them, or NULL.  The call owns it. */
     uint32_t hops;     /* The number of `moved` redirects since the last `paused`. */
     bool blocked;      /* While PAUSED: it waits for the group's map or in a per-name FIFO. */
     bool stepped_aside; /* In a group: it has stalled, and left its per-name FIFOs. */

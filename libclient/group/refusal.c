@@ -15,6 +15,9 @@
  */
 #include "libclient/group/internal.h"
 
+#include <stdlib.h>
+#include <string.h>
+
 enum {
     /* The client follows this many consecutive redirects without a backoff.  A longer chain
      * suggests that the cells are redirecting to each other. */
@@ -149,6 +152,26 @@ static uint64_t reply_margin_ms(const struct call *c, uint64_t now_ms)
            REPLY_MARGIN_MS;
 }
 
+/* Without memory, a later error only lacks this text. */
+static void keep_refusal(struct call *c, struct wire_text message)
+{
+    free(c->last_refusal);
+    c->last_refusal = message.size > 0 ? malloc(message.size + 1) : NULL;
+    if (c->last_refusal != NULL) {
+        memcpy(c->last_refusal, message.data, message.size);
+        c->last_refusal[message.size] = 0;
+    }
+}
+
+void refusal_call_timed_out(struct call *c)
+{
+    if (c->state == CALL_SENT && c->refusals > 0 && c->last_refusal != NULL && c->answer != NULL &&
+        c->answer->detail[0] == 0) {
+        JOIN(c->answer->detail, "the last attempt got no answer in time; an earlier one: ",
+             c->last_refusal);
+    }
+}
+
 /* Schedules the retry of a refused call.  Skips the retry if its reply couldn't arrive before the
  * call's deadline, because an unanswered retry would leave the outcome unknown.  The call then
  * times out with the cell's reason for the refusal.  The retry is never skipped if the call must
@@ -159,6 +182,7 @@ static void try_later(struct call *c, uint64_t now_ms, const struct wire_reply *
     const uint64_t margin_ms = reply_margin_ms(c, now_ms);
     const bool continues = c->kind->must_arrive || c->maybe_executed;
     call_explain_refusal(c, reply->message);
+    keep_refusal(c, reply->message);
     if (c->answer != NULL) {
         c->answer->public.epoch = reply->epoch; /* Shows the program that a master has answered. */
     }

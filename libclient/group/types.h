@@ -213,6 +213,9 @@ bool request_needs_twophase(const struct wire_request *r);
 /* Call when a call's deadline has passed.  For a cross-cell transaction, writes an error detail
  * that names the cell that didn't answer. */
 void twophase_call_timed_out(struct call *c);
+/* Call when a call's deadline has passed.  If a retry is still unanswered, writes an error detail
+ * with the cell's reason for refusing an earlier attempt. */
+void refusal_call_timed_out(struct call *c);
 /* Finishes a cross-cell transaction that the coordinator has committed.  The results of
  * `operations` must already be in the call's `answer`.  Corrects the revisions in the results for
  * other cells' nodes, which arrive with the coordinator's revision.  Also records the writes that

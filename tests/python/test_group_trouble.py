@@ -12,8 +12,8 @@ import pytest
 from conftest import become_user
 from harness import twophase
 from harness.cell import PREVIOUS
-from harness.group import Group
-from harness.tap import wait_for
+from harness.group import LATE_ANSWER, Group
+from harness.tap import PATIENCE, wait_for
 
 import lockd
 import lockd.aio
@@ -91,9 +91,12 @@ def test_other_threads_pass_a_write_that_waits_for_a_reservation(group: Group, t
                 if held is not None:
                     held.release()
                     assert not cell.valid(held.sequencer)
-                with pytest.raises(lockd.Unavailable, match=CAUSE) as refusal:
-                    cell.put(RESERVED, "late", timeout=1)
+                with pytest.raises(lockd.Error, match=CAUSE) as refusal:
+                    cell.put(RESERVED, "late", timeout=PATIENCE)
+                is_open = LATE_ANSWER in str(refusal.value)
+                assert refusal.type is (lockd.OutcomeUnknown if is_open else lockd.Unavailable)
                 assert "no master" not in str(refusal.value)
+                cell.put("west/other", round_)  # The cell has then refused the last attempt, too.
                 assert not waiting.done()
             waiting.result(WAIT)
             assert cell.get(RESERVED).text == round_
@@ -143,7 +146,7 @@ def test_a_reserved_lock_is_released_and_granted_after_the_decision(group: Group
             held.release()
             assert (count("locks_held"), count("locks_waiting"), count("reservations")) == (0, 1, 1)
             with pytest.raises(lockd.Unavailable, match=CAUSE):
-                cell.valid(held.sequencer, timeout=1)
+                cell.valid(held.sequencer, timeout=PATIENCE)
         waiter.result(WAIT).release()
 
 

@@ -14,13 +14,13 @@ from collections.abc import Callable
 
 from harness import protection
 from harness.cell import Cell
-from harness.group import COMMITTED, IDLE, Group, Report, administrator, look
+from harness.group import COMMITTED, IDLE, LATE_ANSWER, Group, Report, administrator, look
 from harness.holding import lockctl
 from harness.outcome import fails, ok
 from harness.protection import ADMIN
-from harness.tap import case, main, wait_for
+from harness.tap import PATIENCE, case, main, wait_for
 
-UNAVAILABLE = 69
+UNAVAILABLE, UNKNOWN = 69, 73
 Reports = dict[str, Report]
 
 
@@ -162,7 +162,9 @@ def _() -> None:
         group.restart_killed()
         wait_for("the master to give up",
                  lambda: "steward.stopped" in group.root.replicas[0].log(), 30)
-        fails(UNAVAILABLE, group.lockctl("--timeout", "1s", "mkdir", name), "is being changed")
+        done = group.lockctl("--timeout", f"{PATIENCE}s", "mkdir", name)
+        fails(UNKNOWN if LATE_ANSWER.encode() in done.stderr else UNAVAILABLE, done,
+              "is being changed")
         ok(group.root.lockctl("--credential", admin, "group", "move"))
         group.ctl("mkdir", name)
         assert "pin west db" in group.ctl("get", ".group")

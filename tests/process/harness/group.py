@@ -29,6 +29,9 @@ from harness.tap import wait_for
 from harness.user import give_away
 
 LEVEL_GROUPS = 7
+# The cell refuses a call until its timeout.  If the answer to the last retry is late, as on a busy
+# machine, the error has this text, and the outcome of a write is unknown.
+LATE_ANSWER = "the last attempt got no answer in time"
 # enum group_phase of lease/api/group_order.h.
 IDLE, PENDING, COMMITTED = range(3)
 

@@ -164,6 +164,18 @@ static void test_interrupted_write_is_not_retried(void **state)
     assert_outcome(&t.outcome, LOCKD_E_UNAVAILABLE);
 }
 
+static void test_unanswered_retry_still_names_the_cause(void **state)
+{
+    struct cells *g = *state;
+    struct outcome o = {0};
+    write_to(g, session_in(g, /* cache= */ false), RESERVED, &o);
+    answer_reserved(g, got_put(g, RESERVED));
+    got_put(g, RESERVED);
+    pass(g, 5000);
+    assert_outcome(&o, LOCKD_E_UNKNOWN);
+    assert_string_equal(o.detail, "the last attempt got no answer in time; an earlier one: " CAUSE);
+}
+
 static void test_stalled_release_shows_why_and_holds_up_nothing(void **state)
 {
     struct cells *g = *state;
@@ -293,6 +305,7 @@ int main(void)
         GROUP_TEST(test_short_pause_keeps_the_order_of_threads),
         GROUP_TEST(test_pipelined_write_keeps_its_place_and_is_named),
         GROUP_TEST(test_interrupted_write_is_not_retried),
+        GROUP_TEST(test_unanswered_retry_still_names_the_cause),
         GROUP_TEST(test_stalled_release_shows_why_and_holds_up_nothing),
         GROUP_TEST(test_unanswered_write_gives_up_its_number),
         GROUP_TEST(test_withdrawal_that_comes_too_late_repeats_nothing),
