@@ -9,7 +9,8 @@
 A cell has the shape of one in production: TLS on all ports with a revocation list, no rights
 without an identity, access lists, limits, an audit log, an HTTP port and I/O threads.  Its replicas
 run without privileges, in the folder /.  protection.py has the principals.  `Cell(plain=True)` has
-only the settings that a test names, and is for tests about such a cell.
+only the settings that a test names, and is for tests about such a cell.  With `zookeeper=True`, or a
+dictionary of further fields, each replica serves ZooKeeper's protocol at `replica.zookeeper`.
 
 Every cell has its own loopback address, derived from the process id.  Test
 programs that run at the same time therefore never compete for a port, and a
@@ -76,6 +77,7 @@ class Replica:
         self.client = f"{self.host}:{cell.port + number}"
         self.peer = f"{self.host}:{cell.port + 10 + number}"
         self.http = f"{self.host}:{cell.port + 90 + number}"
+        self.zookeeper = f"{self.host}:{cell.port + 70 + number}"
         self.audit_path = cell.folder / f"{number}.audit"
         # A plain cell has a port for each further principal.
         self.ports = {
@@ -108,6 +110,9 @@ class Replica:
             **self.cell.settings,
             **changes,
         }
+        if (zookeeper := fields.get("zookeeper")) is True or isinstance(zookeeper, dict):
+            fields["zookeeper"] = {"listen": self.zookeeper,
+                                   **({} if zookeeper is True else zookeeper)}
         return {name: value for name, value in fields.items() if value is not None}
 
     def _protection(self):
