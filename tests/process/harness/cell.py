@@ -9,8 +9,8 @@
 A cell has the shape of one in production: TLS on all ports with a revocation list, no rights
 without an identity, access lists, limits, an audit log, an HTTP port and I/O threads.  Its replicas
 run without privileges, in the folder /.  protection.py has the principals.  `Cell(plain=True)` has
-only the settings that a test names, and is for tests about such a cell.  With `zookeeper=True`, or a
-dictionary of further fields, each replica serves ZooKeeper's protocol at `replica.zookeeper`.
+only the settings that a test names, and is for tests about such a cell.  With `zookeeper=True`, or
+a dictionary of further fields, each replica serves ZooKeeper's protocol at `replica.zookeeper`.
 
 Every cell has its own loopback address, derived from the process id.  Test
 programs that run at the same time therefore never compete for a port, and a
