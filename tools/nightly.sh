@@ -37,7 +37,7 @@ readonly FIRST_SEED=1000000 SLICE_SECONDS_MAX=7200
 readonly STAGES=(daemon:1 libraries:1 lite:4 full:2 asan:1 full-asan:1 group:20 group-calm:1
     group-asan:1 sweep:1 shares:1 mutants:1 models:1 fuzz:1 chaos:1 group-chaos:1 released:1
     threads:1 valgrind:1 clang:1 analyser:1 musl:1 aarch64:1 coverage:1 browser:1 alerts:1
-    hostile:1 slow-parts:1 languages:1)
+    hostile:1 slow-parts:1 languages:1 zookeeper:1)
 
 usage() {
     sed -n '4,18s/^# \{0,1\}//p' "${BASH_SOURCE[0]}"
@@ -198,6 +198,7 @@ run_stage() {
             with_plain tools/dev/chaos.sh --workload transfers --tight --steps 48 --seed $seed &&
             with_plain tools/dev/chaos.sh --workload transfers --caches --steps 24 --seed $seed
         ;;
+    zookeeper) with_plain tests/zookeeper/judge.sh java go tooz patroni clickhouse curator ;;
     released) with_plain tools/dev/released.sh --tests ;;
     threads) run tools/dev/analyse.sh threads ;;
     valgrind) with_plain tools/dev/analyse.sh --build "$plain" valgrind ;;

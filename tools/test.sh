@@ -85,6 +85,12 @@ native_clients() {
         tools/dev/chaos.sh --workload languages
 }
 
+# ZooKeeper's protocol, judged by programs that aren't ours.
+zookeeper_clients() {
+    named_case "zookeeper: kazoo's own tests pass with a cell of three replicas" \
+        env LOCKD_BUILD=build tests/zookeeper/judge.sh kazoo
+}
+
 # What takes all processors.
 compute() {
     local tool locksim=build/tests/sim/locksim locksim_asan=build-test/tests/sim/locksim
@@ -194,14 +200,17 @@ if [ "$part" = quick ]; then
 fi
 
 need_packages "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}" "${PACKAGE_PACKAGES[@]}" \
-    "${DRILL_PACKAGES[@]}" || exit 1
+    "${DRILL_PACKAGES[@]}" "${KAZOO_PACKAGES[@]}" "${ZOOKEEPER_PACKAGES[@]}" || exit 1
 need_client_packages || exit 1
 need_programs prometheus "$root/build-prometheus" || exit 1
 need_programs haproxy "$root/build-haproxy" || exit 1
 title "Builds"
 bash -c 'build build' >"$results/build.log" 2>&1 || { tail -n 60 "$results/build.log" && exit 1; }
+# These tests mostly wait, and kazoo's run at a high priority, which doesn't disturb a compiler.
+zookeeper_clients &
 named_case "gcc builds with ASan and UBSan, without a warning" \
-    bash -c 'build_sanitized build-test' || finish
+    bash -c 'build_sanitized build-test' || { wait && finish; }
+wait
 title "Tests"
 compute &
 compute_little

@@ -24,6 +24,13 @@ TEST_PACKAGES=("${QUICK_TEST_PACKAGES[@]}" clang libclang-rt-14-dev g++ man-db m
 # For the clients in libclient/go and libclient/java.
 CLIENT_PACKAGES=(golang-go go-staticcheck default-jdk-headless maven checkstyle libgoogle-gson-java
     junit4 libsurefire-java libmaven-{compiler,install,jar,resources}-plugin-java)
+# For tests/zookeeper/.  Patroni and PostgreSQL are only unpacked, so these are their libraries.
+ZOOKEEPER_PACKAGES=(libzookeeper-java default-jre-headless)
+KAZOO_PACKAGES=(python3-{kazoo,pytest,mock,objgraph,gevent,eventlet})
+TOOZ_PACKAGES=(python3-{tooz,kazoo,pytest,testtools,fixtures,ddt})
+JUNIT_PACKAGES=(libzookeeper-java default-jdk-headless junit5 libhamcrest-java)
+PATRONI_PACKAGES=(python3-{kazoo,cdiff,click,dateutil,pkg-resources,prettytable,psutil,psycopg2}
+    python3-{urllib3,yaml} libicu72 libpq5 libreadline8 libxml2 tzdata)
 PACKAGE_PACKAGES=(dpkg-dev debhelper dh-python fakeroot lintian po-debconf)
 DRILL_PACKAGES=(mmdebstrap systemd-container iproute2)
 
@@ -75,13 +82,38 @@ need_programs() {
     if ! command -v apt-get >/dev/null || [ -z "$(missing_packages "$package")" ]; then
         return 0
     fi
-    if [ ! -d "$folder/usr" ]; then
-        echo "Unpacking: $package"
-        mkdir -p "$folder" || return 1
-        # A machine that has all other packages may have no list of them.
-        apt-cache show "$package" >/dev/null 2>&1 || apt-get -qq update
-        (cd "$folder" && apt-get -qq download "$package" && dpkg-deb -x "$package"_*.deb new &&
-            mv new/usr usr) || return 1
-    fi
+    need_unpacked "$folder" "$package" || return 1
     PATH=$folder/usr/bin:$folder/usr/sbin:$PATH
+}
+
+# need_unpacked DIR PACKAGE...: unpacks what the packages have below /usr into DIR/usr, once.
+need_unpacked() {
+    local folder=$1 package
+    shift
+    [ ! -d "$folder/usr" ] || return 0
+    echo "Unpacking: $*"
+    mkdir -p "$folder" || return 1
+    # A machine that has all other packages may have no list of them.
+    apt-cache show "$@" >/dev/null 2>&1 || apt-get -qq update
+    for package in "$@"; do
+        (cd "$folder" && apt-get -qq download "$package" && dpkg-deb -x "$package"_*.deb new) ||
+            return 1
+    done
+    mv "$folder/new/usr" "$folder/usr"
+}
+
+# need_source PACKAGE DIR: downloads a source package into DIR, once.  The lists of source packages
+# are stored there too, so the machine's configuration of apt stays as it is.
+need_source() {
+    local package=$1 folder=$2
+    local -a apt=(apt-get -qq -o "Dir::Etc::SourceList=$folder/sources.list"
+        -o Dir::Etc::SourceParts=/dev/null -o "Dir::State::Lists=$folder/lists"
+        -o "Dir::Cache=$folder/lists")
+    ! compgen -G "$folder/${package}_*.orig.tar.gz" >/dev/null || return 0
+    echo "Downloading the source of: $package"
+    mkdir -p "$folder/lists/partial" && apt-get -qq update || return 1
+    # shellcheck disable=SC2016 # apt-get expands these.
+    apt-get indextargets --format 'deb-src $(REPO_URI) $(RELEASE) $(COMPONENT)' \
+        'Created-By: Packages' 'Origin: Debian' | sort -u >"$folder/sources.list"
+    (cd "$folder" && "${apt[@]}" update && "${apt[@]}" source --download-only "$package")
 }
