@@ -52,7 +52,7 @@ def read_report(path):
 def run_pytest(files, left_out, only, **environment):
     selection = [f"not {name}" for name in left_out] + ([only] if only else [])
     subprocess.run([sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-v", "--tb=short",
-                    "--durations=20", "--junitxml=report.xml", "-k", " and ".join(selection),
+                    "--maxfail=20", "--junitxml=report.xml", "-k", " and ".join(selection),
                     *files], env={**os.environ, **environment}, check=False)
     return read_report("report.xml")
 
