@@ -371,14 +371,19 @@ CODING void code_arguments(struct coder *k, struct lease_command *c)
     case LEASE_CMD_TWOPHASE_STEP:
         code_twophase(k, c);
         return;
+    case LEASE_CMD_ZNODE:
+        CODE_NUMBER(k, c->target.session);
+        code_bytes(k, &c->identities);
+        code_bytes(k, &c->packet);
+        return;
     }
     k->malformed = true; /* Unknown type. */
 }
 
 /* ------------------------------------------------------------------ command */
 
-/* SESSION_OPEN has no session yet, CONFIGURE and SESSION_END come from an operator, and the
- * others from the master. */
+/* SESSION_OPEN has no session yet, CONFIGURE and SESSION_END come from an operator, ZNODE has no
+ * request id, and the others come from the master. */
 static bool is_sessionless(enum lease_command_type type)
 {
     return type == LEASE_CMD_SESSION_OPEN || type == LEASE_CMD_SESSION_EXPIRE ||
@@ -386,7 +391,8 @@ static bool is_sessionless(enum lease_command_type type)
            type == LEASE_CMD_STRETCH || type == LEASE_CMD_CONFIGURE ||
            type == LEASE_CMD_SET_QUOTA || type == LEASE_CMD_NODE_OLD ||
            type == LEASE_CMD_CLOCK || type == LEASE_CMD_GROUP || type == LEASE_CMD_RESERVE ||
-           type == LEASE_CMD_TWOPHASE_STEP || type == LEASE_CMD_SESSION_END;
+           type == LEASE_CMD_TWOPHASE_STEP || type == LEASE_CMD_SESSION_END ||
+           type == LEASE_CMD_ZNODE;
 }
 
 /* Can a command of this version have this type? */

@@ -81,6 +81,8 @@ enum lease_command_type {
     LEASE_CMD_TWOPHASE_STEP = 26,
     /* From PAXOS_LEVEL_ENDING on. */
     LEASE_CMD_SESSION_END = 27, /* From an operator: begin to end a client's session. */
+    /* From PAXOS_LEVEL_ZNODES on; see lease/znode/znode.h. */
+    LEASE_CMD_ZNODE = 28,
 };
 
 /* In if_generation or if_instance: no condition. */
@@ -141,6 +143,7 @@ struct lease_command {
          * without file contents, by which the reply interprets the results. */
         struct bytes outline;
         struct bytes message; /* RESERVE, TWOPHASE_STEP: an encoded struct twophase_message. */
+        struct bytes packet;  /* ZNODE: a client's request, or an enum znode_order. */
     };
     uint64_t if_generation; /* PUT, DELETE: the expected content generation; for PUT, 0 means
                              * that the file must not exist. SET_ACL: the expected ACL
@@ -164,8 +167,8 @@ struct lease_command {
             enum lease_rc refusal;
         } twophase; /* For LEASE_CMD_TWOPHASE_START. */
         struct {
-            /* The session that a SESSION_OPEN, SESSION_EXPIRE, SESSION_END or TIMEOUT concerns.
-             * The proposer chooses a new session's id at random. */
+            /* The session that a SESSION_OPEN, SESSION_EXPIRE, SESSION_END, TIMEOUT or ZNODE
+             * concerns. The proposer chooses a new session's id at random. */
             uint64_t session;
             uint64_t request; /* CANCEL, TIMEOUT: the request id of the acquire to end. */
         } target;
@@ -204,9 +207,12 @@ struct lease_command {
      * written again. 0 keeps the file's setting, and LEASE_TTL_NONE removes it. */
     uint64_t ttl_ms;
 
-    /* TXN, TWOPHASE_START, RESERVE: the encoded conditions and operations; see struct
-     * lease_txn_reader. */
-    struct bytes txn_body;
+    union {
+        /* TXN, TWOPHASE_START, RESERVE: the encoded conditions and operations; see struct
+         * lease_txn_reader. */
+        struct bytes txn_body;
+        struct bytes identities; /* ZNODE: those of the client's connection. */
+    };
 
     uint64_t history_bytes; /* CONFIGURE: the new size of history; 0: the default. */
 

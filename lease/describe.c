@@ -9,6 +9,7 @@
 #include "lease/state/outcome.h"
 #include "lease/twophase/message.h"
 #include "lease/api/group_order.h"
+#include "lease/znode/internal.h"
 #include "paxos/base/pure.h"
 
 /* Bytes of a string that are shown, so that a trace stays readable. */
@@ -54,6 +55,38 @@ static void append_quoted(struct line *line, struct bytes bytes)
         }
     }
     append(line, shown < bytes.size ? "...\"" : "\"");
+}
+
+static void describe_znode_command(struct line *line, const struct lease_command *c)
+{
+    struct zk_request request;
+    if (c->target.session == 0) {
+        append(line, "znode order %d", c->packet.size > 0 ? c->packet.data[0] : 0);
+        return;
+    }
+    (void)zk_request_decode(c->packet, &request);
+    append(line, "znode %s ", zk_type_name(request.type));
+    append_quoted(line, request.path);
+    append(line, " of %zu bytes in session %016" PRIx64, c->packet.size, c->target.session);
+}
+
+/* Shows neither data nor the hashes in an ACL. */
+static void describe_znode_row(struct line *line, struct record_key key, struct reader *r)
+{
+    struct znode_row row;
+    if (key.kind == RECORD_ZNODES) {
+        append(line, "znodes zxid %" PRIu64, read_u64(r));
+        append(line, " numbers %" PRIu64, read_u64(r));
+    } else if (key.kind != RECORD_ZNODE) {
+        append(line, "znode %s %" PRIu64 " of %zu bytes",
+               key.kind == RECORD_ZNODE_ACL ? "acl" : "piece", key.id, read_left(r));
+        (void)read_raw(r, read_left(r));
+    } else if (znode_row_decode(r, &row)) {
+        append(line, "znode %" PRIu64 " ", key.id);
+        append_quoted(line, row.name);
+        append(line, " in %" PRIu64 " acl %" PRIu64 " version %" PRId32 " of %" PRIu32 " bytes",
+               row.parent, row.acl, row.versions.version, row.size);
+    }
 }
 
 /* The master's own commands have none. */
@@ -338,6 +371,9 @@ static void describe_arguments(struct line *line, const struct lease_command *c)
         break;
     case LEASE_CMD_SESSION_END:
         append(line, "end session %016" PRIx64, c->target.session);
+        break;
+    case LEASE_CMD_ZNODE:
+        describe_znode_command(line, c);
         break;
     case LEASE_CMD_STRETCH:
         append(line, "stretch leases to %" PRIu32 " ms epoch %" PRIu64, c->stretch_ms, c->epoch);
@@ -705,6 +741,12 @@ const char *lease_row_describe(const struct lease_row *row, char *text, size_t s
     case RECORD_RESERVATION:
     case RECORD_DECISION:
         describe_twophase_row(&line, key, &r);
+        break;
+    case RECORD_ZNODES:
+    case RECORD_ZNODE_ACL:
+    case RECORD_ZNODE_PIECE:
+    case RECORD_ZNODE:
+        describe_znode_row(&line, key, &r);
         break;
     }
     if (!read_done(&r)) {

@@ -67,6 +67,7 @@ struct lease_result {
         struct bytes vote;    /* RESERVE, and a TWOPHASE_START that has made a reservation: an
                                * encoded struct twophase_vote. */
         struct bytes content; /* GET within a transaction: the node's content. */
+        struct bytes znode_reply; /* ZNODE of a session: the reply's packet, without a length. */
     };
 };
 

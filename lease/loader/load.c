@@ -14,6 +14,7 @@
  */
 #include "lease/state/history.h"
 #include "lease/twophase/internal.h"
+#include "lease/znode/internal.h"
 #include "paxos/base/pure.h"
 
 static bool load_counters(struct lease_state *l, struct record_key key, uint8_t version,
@@ -210,6 +211,11 @@ bool lease_row_load(struct lease_state *l, const struct lease_row *row)
     case RECORD_RESERVATION:
     case RECORD_DECISION:
         return twophase_record_load(l, key, &r);
+    case RECORD_ZNODES:
+    case RECORD_ZNODE_ACL:
+    case RECORD_ZNODE_PIECE:
+    case RECORD_ZNODE:
+        return znode_record_load(l, key, &r);
     }
     assert(/* a decoded key has a valid kind */ false);
     return false;
@@ -244,7 +250,8 @@ bool lease_loaded(struct lease_state *l, uint64_t slot, uint32_t position, uint6
     }
     if (!rows || digest != l->digest ||
         (l->history != NULL && l->history->last != l->counters.revision) || has_overdue_node(l) ||
-        (l->group != NULL && !(group_consistent(l) && twophase_consistent(l)))) {
+        (l->group != NULL && !(group_consistent(l) && twophase_consistent(l))) ||
+        !znodes_consistent(l)) {
         return false;
     }
     l->slot = slot;

@@ -5,7 +5,8 @@
  * The old cell may have executed more commands after this state. Its clients then have results
  * that are missing here, and nothing in the new cell may be mistaken for one of them:
  *
- *     revisions, tokens, instances    continue above all that the old cell can have used
+ *     revisions, tokens, instances,   continue above all that the old cell can have used
+ *     zxids
  *     generations of nodes            are raised to the new revision: a client may have read
  *                                     other content under the same generation
  *     entries of the old log          are not in force
@@ -24,6 +25,7 @@
 #include "lease/state/lock.h"
 #include "lease/machine/machine.h"
 #include "lease/twophase/internal.h"
+#include "lease/znode/internal.h"
 #include "lease/state/timer.h"
 #include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
@@ -89,6 +91,9 @@ void lease_convert_to_new_cell(struct lease_state *l, uint64_t floor, uint64_t e
     /* Before the sessions end, because an expired file is deleted with its last claim. */
     timers_renew(l);
     twophase_restored(l);
+    if (l->znodes != NULL) {
+        znodes_restored(l, floor);
+    }
     end_sessions(l);
     raise_generations(l);
     record_changed(l, &counters->record);

@@ -16,6 +16,7 @@
 #include "lease/state/longest.h"
 #include "lease/state/outcome.h"
 #include "lease/twophase/internal.h"
+#include "lease/znode/internal.h"
 #include "paxos/base/pure.h"
 
 enum {
@@ -167,6 +168,7 @@ static const struct command_kind {
     /* Nothing that it may change is cached; see lease_reserved_near(). */
     [LEASE_CMD_TWOPHASE_STEP] = {machine_twophase_step, NULL, NO_RIGHT, FROM_ANY},
     [LEASE_CMD_SESSION_END] = {machine_session_end, NULL, NO_RIGHT, FROM_ANY},
+    [LEASE_CMD_ZNODE] = {machine_znode, NULL, NO_RIGHT, FROM_ANY},
 };
 
 static const struct command_kind *kind_of(const struct lease_command *c)

@@ -19,6 +19,7 @@
 #include "lease/machine/machine.h"
 #include "lease/state/opener.h"
 #include "lease/state/outcome.h"
+#include "lease/znode/internal.h"
 #include "paxos/base/pure.h"
 
 static uint32_t granted_lease_ms(uint32_t requested_ms)
@@ -53,6 +54,9 @@ enum lease_rc machine_session_open(struct lease_state *l, const struct lease_at 
     session->secret_hash[1] = c->secret_hash[1];
     session_add(l, session, c->target.session);
     l->counts.sessions_opened++;
+    if (bytes_equal(c->principal, ZNODE_PRINCIPAL)) {
+        znodes_on_session_opened(l);
+    }
 
     ret_result->session = c->target.session;
     ret_result->lease_ms = session->lease_ms;
@@ -112,6 +116,9 @@ static void end_session(struct lease_state *l, const struct lease_at *at,
     outcome_delete(l, session, 1, UINT64_MAX);
     if (l->group != NULL) {
         binding_on_session_ended(l, session);
+    }
+    if (l->znodes != NULL) {
+        znodes_on_session_ended(l, session->record.key.id);
     }
     session_remove(l, session);
 }

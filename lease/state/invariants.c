@@ -9,6 +9,7 @@
 #include "lease/state/acl_history.h"
 #include "lease/state/longest.h"
 #include "lease/twophase/internal.h"
+#include "lease/znode/internal.h"
 #include "paxos/base/pure.h"
 
 /* L1  Every node but the root has a parent, which is an older directory and finds the node by
@@ -244,6 +245,11 @@ static size_t memory_of(struct record *record)
     case RECORD_RESERVATION:
     case RECORD_DECISION:
         return twophase_record_size(record);
+    case RECORD_ZNODES:
+    case RECORD_ZNODE_ACL:
+    case RECORD_ZNODE_PIECE:
+    case RECORD_ZNODE:
+        return znode_record_size(record);
     }
     assert(/* every kind is handled above */ false);
     return 0;
@@ -318,6 +324,12 @@ static void check_records(const struct lease_state *l, enum record_kind kind, st
         case RECORD_PIECE:
         case RECORD_RESERVATION:
         case RECORD_DECISION:
+        case RECORD_ZNODE_ACL:
+        case RECORD_ZNODE_PIECE:
+        case RECORD_ZNODE:
+            break;
+        case RECORD_ZNODES:
+            assert(l->slot == 0 || znodes_consistent(l));
             break;
         }
     }

@@ -20,6 +20,7 @@
 #include "lease/state/outcome.h"
 #include "lease/state/quota.h"
 #include "lease/twophase/internal.h"
+#include "lease/znode/internal.h"
 #include "lease/state/timer.h"
 #include "paxos/base/hash.h"
 #include "paxos/base/pure.h"
@@ -155,6 +156,12 @@ void record_encode(const struct record *record, struct writer *w, struct bytes *
     case RECORD_DECISION:
         twophase_record_encode(record, w, ret_tail);
         break;
+    case RECORD_ZNODES:
+    case RECORD_ZNODE_ACL:
+    case RECORD_ZNODE_PIECE:
+    case RECORD_ZNODE:
+        znode_record_encode(record, w, ret_tail);
+        break;
     }
     assert(!w->failed);
 }
@@ -270,6 +277,12 @@ static void release(struct lease_state *l, struct record *record)
     case RECORD_RESERVATION:
     case RECORD_DECISION:
         memory_release(l, record, twophase_record_size(record));
+        break;
+    case RECORD_ZNODES:
+    case RECORD_ZNODE_ACL:
+    case RECORD_ZNODE_PIECE:
+    case RECORD_ZNODE:
+        znode_record_release(l, record);
         break;
     }
 }

@@ -35,7 +35,11 @@ enum record_kind {
     RECORD_PIECE = 13,
     RECORD_RESERVATION = 14, /* This and the next: from PAXOS_LEVEL_TWOPHASE on; see twophase/. */
     RECORD_DECISION = 15,
-    RECORD_KIND_LAST = RECORD_DECISION,
+    RECORD_ZNODES = 16, /* This and those below: from PAXOS_LEVEL_ZNODES on; see znode/. */
+    RECORD_ZNODE_ACL = 17,
+    RECORD_ZNODE_PIECE = 18,
+    RECORD_ZNODE = 19,
+    RECORD_KIND_LAST = RECORD_ZNODE,
 };
 
 enum {

@@ -15,6 +15,7 @@
  *     tree.c  memory.c
  *
  * group/ has all that only a cell of a group needs, and twophase/ its cross-cell transactions.
+ * znode/ has the tree of ZooKeeper's clients.
  *
  * query*.c and browse.c read the state, and invariants*.c check it. loader/ fills an empty one from
  * rows. keeper.c has the master's deadlines, which are not part of the state.
@@ -61,6 +62,8 @@ struct node;  /* In node.h. */
 struct chunk; /* In history.h. */
 struct quota; /* In quota.h. */
 struct group; /* In group/internal.h. */
+struct znodes; /* In znode/internal.h. */
+struct znode_observer;
 
 struct lease_state {
     struct lease_allocator allocator;
@@ -86,6 +89,8 @@ struct lease_state {
     struct lock_order awaited;                 /* The locks with waiters. */
     struct group *group;                       /* NULL if the cell was never in a group. */
     struct twophase_index twophase;
+    struct znodes *znodes; /* NULL if the cell never had a ZooKeeper client. */
+    const struct znode_observer *znode_observer;
 
     unsigned version;                   /* The version of the current command. */
     uint8_t cause[LEASE_PRINCIPAL_MAX]; /* See machine_set_cause(). */

@@ -391,6 +391,7 @@ void sessions_applied(struct service *s, const struct lease_at *at,
     case LEASE_CMD_RESERVE:
     case LEASE_CMD_TWOPHASE_STEP:
     case LEASE_CMD_SESSION_END:
+    case LEASE_CMD_ZNODE:
         return;
     }
     assert(false && "a command of lease/");

@@ -220,6 +220,7 @@ static bool has_right(const struct model *m, const struct lease_command *c)
     case LEASE_CMD_SESSION_CLOSE:
     case LEASE_CMD_SESSION_EXPIRE:
     case LEASE_CMD_SESSION_END:
+    case LEASE_CMD_ZNODE:
     case LEASE_CMD_RELEASE:
     case LEASE_CMD_CANCEL:
     case LEASE_CMD_TIMEOUT:

@@ -240,7 +240,8 @@ static enum lease_rc execute(struct model_step *step, struct model_session *s,
         return execute_from_master(step);
     case LEASE_CMD_GET: /* Only a part of a transaction. */
     case LEASE_CMD_CONFIGURE:
-        break; /* The model has no history. */
+    case LEASE_CMD_ZNODE:
+        break; /* The model has neither history nor znodes. */
     }
     return LEASE_OK;
 }

@@ -400,6 +400,7 @@ static struct history_request request_of(struct history *h, const struct lease_c
     case LEASE_CMD_RESERVE:
     case LEASE_CMD_TWOPHASE_STEP:
     case LEASE_CMD_SESSION_END:
+    case LEASE_CMD_ZNODE:
         break; /* Not a request of a file; history_entry.command has the command. */
     }
     return request;

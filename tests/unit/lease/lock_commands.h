@@ -258,6 +258,7 @@ static struct outcome model_execute(struct model *m, const struct step *step, ui
     case LEASE_CMD_RESERVE:
     case LEASE_CMD_TWOPHASE_STEP:
     case LEASE_CMD_SESSION_END:
+    case LEASE_CMD_ZNODE:
         break;
     }
     fail_msg("type %d", (int)step->command.type);

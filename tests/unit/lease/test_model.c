@@ -202,6 +202,7 @@ static enum lease_rc model_apply(struct model *m, const struct lease_command *c,
     case LEASE_CMD_RESERVE:
     case LEASE_CMD_TWOPHASE_STEP:
     case LEASE_CMD_SESSION_END:
+    case LEASE_CMD_ZNODE:
         break; /* See test_lock_model.c and test_txn_model.c. */
     }
     fail_msg("type %d", (int)c->type);

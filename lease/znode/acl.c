@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * acl.c -- the ACLs of znodes, and whom they admit.
+ *
+ * Each znode has a list of its own, without inheritance.  Most lists are equal, so each distinct
+ * one is stored once.
+ */
+#include "lease/znode/internal.h"
+
+#include "paxos/base/pure.h"
+
+struct entry {
+    uint32_t permissions;
+    struct zk_id subject;
+};
+
+static struct entry read_entry(struct reader *r)
+{
+    const uint32_t permissions = read_u32(r);
+    return (struct entry){.permissions = permissions, .subject = zk_read_id(r)};
+}
+
+static bool is_anyone(struct zk_id subject)
+{
+    return bytes_equal(subject.scheme, ZK_TEXT("world")) &&
+           bytes_equal(subject.id, ZK_TEXT("anyone"));
+}
+
+/* ------------------------------------------------------------------ rights */
+
+static bool has_scheme(struct bytes identities, struct bytes scheme)
+{
+    for (struct reader r = reader_over(identities); read_left(&r) > 0;) {
+        if (bytes_equal(zk_read_id(&r).scheme, scheme)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_identity(struct bytes identities, struct zk_id subject)
+{
+    const bool is_ip = bytes_equal(subject.scheme, ZK_TEXT("ip"));
+    for (struct reader r = reader_over(identities); read_left(&r) > 0;) {
+        const struct zk_id own = zk_read_id(&r);
+        if (bytes_equal(own.scheme, subject.scheme) &&
+            (is_ip ? znode_ip_matches(subject.id, own.id) : bytes_equal(subject.id, own.id))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool znode_acl_grants(struct bytes acl, struct bytes identities, unsigned permissions)
+{
+    struct reader r = reader_over(acl);
+    for (uint32_t count = zk_read_count(&r); count > 0; count--) {
+        const struct entry entry = read_entry(&r);
+        if ((entry.permissions & permissions) != 0 &&
+            (is_anyone(entry.subject) || has_identity(identities, entry.subject))) {
+            return true;
+        }
+    }
+    return has_scheme(identities, ZK_TEXT("super"));
+}
+
+/* ----------------------------------------------------------- clients' lists */
+
+/* "user:hash".  ZooKeeper ignores colons at the end. */
+static bool is_digest(struct bytes id)
+{
+    size_t colons = 0;
+    while (id.size > 0 && id.data[id.size - 1] == ':') {
+        id.size--;
+    }
+    for (size_t i = 0; i < id.size; i++) {
+        colons += id.data[i] == ':';
+    }
+    return colons == 1;
+}
+
+static bool is_valid(struct zk_id subject)
+{
+    if (bytes_equal(subject.scheme, ZK_TEXT("digest"))) {
+        return is_digest(subject.id);
+    }
+    if (bytes_equal(subject.scheme, ZK_TEXT("ip"))) {
+        return znode_ip_valid(subject.id);
+    }
+    if (bytes_equal(subject.scheme, ZK_TEXT("x509"))) {
+        return memchr(subject.id.data, '=', subject.id.size) != NULL;
+    }
+    return is_anyone(subject);
+}
+
+static void write_entry(struct writer *w, uint32_t permissions, struct zk_id subject)
+{
+    write_u32(w, permissions);
+    zk_write_id(w, subject);
+}
+
+/* Writes the entries that `entry` stands for, and returns their number.  0: it is invalid.  An
+ * address proves no identity, so "auth" doesn't include it. */
+static uint32_t resolve_entry(struct writer *w, struct entry entry, struct bytes identities)
+{
+    uint32_t count = 0;
+    if (!bytes_equal(entry.subject.scheme, ZK_TEXT("auth"))) {
+        write_entry(w, entry.permissions, entry.subject);
+        return is_valid(entry.subject);
+    }
+    for (struct reader r = reader_over(identities); read_left(&r) > 0;) {
+        const struct zk_id own = zk_read_id(&r);
+        if (bytes_equal(own.scheme, ZK_TEXT("digest")) ||
+            bytes_equal(own.scheme, ZK_TEXT("x509"))) {
+            write_entry(w, entry.permissions, own);
+            count++;
+        }
+    }
+    return count;
+}
+
+/* Do the first `count` entries of the list include this one? */
+static bool has_entry(struct bytes list, uint32_t count, struct entry entry)
+{
+    struct reader r = reader_over(list);
+    for ((void)zk_read_count(&r); count > 0; count--) {
+        const struct entry other = read_entry(&r);
+        if (other.permissions == entry.permissions &&
+            bytes_equal(other.subject.scheme, entry.subject.scheme) &&
+            bytes_equal(other.subject.id, entry.subject.id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool znode_acl_resolve(struct znodes *z, struct bytes requested, struct bytes identities,
+                       struct bytes *ret_list)
+{
+    struct reader r = reader_over(requested);
+    struct writer w = writer_over(z->list, sizeof z->list);
+    struct writer head = writer_over(write_reserve(&w, sizeof(uint32_t)), sizeof(uint32_t));
+    const uint32_t count = zk_read_count(&r);
+    uint32_t resolved = 0;
+    bool valid = count > 0 && count <= ZNODE_ACL_ENTRIES_MAX;
+    for (uint32_t i = 0; i < count && valid; i++) {
+        const struct entry entry = read_entry(&r);
+        if (!has_entry(requested, i, entry)) {
+            const uint32_t added = resolve_entry(&w, entry, identities);
+            resolved += added;
+            valid = added > 0 && resolved <= ZNODE_ACL_ENTRIES_MAX && !w.failed;
+        }
+    }
+    write_u32(&head, resolved);
+    *ret_list = bytes_of(w.data, w.size);
+    return valid;
+}
+
+bool znode_acl_well_formed(struct bytes list)
+{
+    struct reader r = reader_over(list);
+    const uint32_t count = zk_read_count(&r);
+    for (uint32_t i = 0; i < count && !r.failed; i++) {
+        (void)read_entry(&r);
+    }
+    return read_done(&r) && count > 0 && count <= ZNODE_ACL_ENTRIES_MAX &&
+           list.size <= ZNODE_ACL_MAX;
+}
+
+/* ------------------------------------------------------------ stored lists */
+
+static int compare_list(const void *list, const struct tree_link *link)
+{
+    return bytes_compare(*(const struct bytes *)list,
+                         znode_acl_list(tree_entry(link, const struct znode_acl, by_list)));
+}
+
+struct znode_acl *znode_acl_add(struct lease_state *l, uint64_t number, struct bytes list)
+{
+    if (tree_find(&l->znodes->acls, &list, compare_list) != NULL) {
+        return NULL;
+    }
+    struct znode_acl *acl = memory_allocate(l, sizeof *acl + list.size);
+    acl->users = 0;
+    acl->size = (uint32_t)list.size;
+    memcpy(acl->list, list.data, list.size);
+    tree_insert(&l->znodes->acls, &list, &acl->by_list, compare_list);
+    l->znodes->bytes += list.size;
+    record_added(l, &acl->record, (struct record_key){.kind = RECORD_ZNODE_ACL, .id = number});
+    return acl;
+}
+
+struct znode_acl *znode_acl_share(struct lease_state *l, struct bytes list)
+{
+    struct tree_link *link = tree_find(&l->znodes->acls, &list, compare_list);
+    struct znode_acl *acl = link != NULL ? tree_entry(link, struct znode_acl, by_list)
+                                         : znode_acl_add(l, next_number(&l->znodes->numbers), list);
+    acl->users++;
+    return acl;
+}
+
+void znode_acl_unshare(struct lease_state *l, struct znode_acl *acl)
+{
+    assert(acl->users > 0);
+    if (--acl->users == 0) {
+        tree_remove(&l->znodes->acls, &acl->by_list);
+        l->znodes->bytes -= acl->size;
+        record_removed(l, &acl->record);
+    }
+}

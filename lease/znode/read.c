@@ -1,0 +1,203 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * read.c -- answers the reads of clients, and the master's questions about the tree.
+ */
+#include "lease/znode/internal.h"
+
+#include "paxos/base/pure.h"
+
+void znode_observe(struct lease_state *l, const struct znode_observer *observer)
+{
+    l->znode_observer = observer;
+}
+
+struct znode_counts znode_counts(const struct lease_state *l)
+{
+    const struct znodes *z = l->znodes;
+    if (z == NULL) {
+        return (struct znode_counts){.zxid = 0};
+    }
+    return (struct znode_counts){
+        .zxid = z->zxid, .znodes = z->count, .ephemerals = z->ephemerals_count, .bytes = z->bytes};
+}
+
+int64_t znode_due_ms(const struct lease_state *l)
+{
+    const struct znode *node =
+        l->znodes == NULL ? NULL : znode_by_lifetime(tree_first(&l->znodes->due));
+    return node == NULL ? INT64_MAX : (int64_t)node->lifetime->key;
+}
+
+bool znode_stat(const struct lease_state *l, struct bytes path, struct zk_stat *ret_stat)
+{
+    const struct znode *node = znode_find(l->znodes, path);
+    if (node != NULL) {
+        *ret_stat = znode_stat_of(node);
+    }
+    return node != NULL;
+}
+
+/* ----------------------------------------------------------------- results */
+
+static void write_children(const struct znode *node, struct writer *w)
+{
+    write_u32(w, node->children_count);
+    for (struct tree_link *link = tree_first(&node->children); link != NULL && !w->failed;
+         link = tree_next(link)) {
+        write_bytes(w, znode_name(znode_by_name(link)));
+    }
+}
+
+/* The user of a digest, or all of another identity. */
+static struct bytes user_of(struct zk_id id)
+{
+    const uint8_t *colon = memchr(id.id.data, ':', id.id.size);
+    return colon != NULL && bytes_equal(id.scheme, ZK_TEXT("digest"))
+               ? bytes_of(id.id.data, (size_t)(colon - id.id.data))
+               : id.id;
+}
+
+/* A password can be guessed from its hash, so only an administrator of the znode gets that. */
+static void write_acl(struct bytes acl, struct bytes identities, struct writer *w)
+{
+    const bool shows_hashes = znode_acl_grants(acl, identities, ZK_MAY_ADMIN);
+    struct reader r = reader_over(acl);
+    uint32_t count = zk_read_count(&r);
+    for (write_u32(w, count); count > 0; count--) {
+        write_u32(w, read_u32(&r));
+        const struct zk_id subject = zk_read_id(&r);
+        const struct bytes shown = shows_hashes ? subject.id : user_of(subject);
+        const struct bytes mask = shown.size < subject.id.size ? ZK_TEXT(":x") : ZK_TEXT("");
+        write_bytes(w, subject.scheme);
+        write_u32(w, (uint32_t)(shown.size + mask.size));
+        write_raw(w, shown.data, shown.size);
+        write_raw(w, mask.data, mask.size);
+    }
+}
+
+static void set_count(struct writer *w, size_t at, uint32_t count)
+{
+    if (!w->failed) {
+        struct writer head = writer_over(w->data + at, sizeof count);
+        write_u32(&head, count);
+    }
+}
+
+static void write_identities(struct bytes identities, struct writer *w)
+{
+    const size_t count_at = w->size;
+    uint32_t count = 0;
+    write_u32(w, 0);
+    for (struct reader r = reader_over(identities); read_left(&r) > 0; count++) {
+        const struct zk_id own = zk_read_id(&r);
+        zk_write_id(w, (struct zk_id){own.scheme, user_of(own)});
+    }
+    set_count(w, count_at, count);
+}
+
+/* The prefix is one of the text, and needn't end with a name. */
+static void write_ephemerals(const struct znodes *z, uint64_t session, struct bytes prefix,
+                             struct writer *w)
+{
+    const size_t count_at = w->size;
+    uint32_t count = 0;
+    write_u32(w, 0);
+    for (const struct znode *node = z == NULL ? NULL : znode_first_ephemeral(z, session);
+         node != NULL; node = znode_next_ephemeral(node)) {
+        const size_t start = w->size, size = znode_path_size(node);
+        write_u32(w, (uint32_t)size);
+        uint8_t *path = write_reserve(w, size);
+        if (path == NULL) {
+            return;
+        }
+        znode_write_path(node, path, size);
+        if (size >= prefix.size && memcmp(path, prefix.data, prefix.size) == 0) {
+            count++;
+        } else {
+            w->size = start;
+        }
+    }
+    set_count(w, count_at, count);
+}
+
+/* ---------------------------------------------------------------- requests */
+
+static enum zk_error find_readable(const struct lease_state *l, struct bytes identities,
+                                   const struct zk_request *q, const struct znode **ret_node)
+{
+    const unsigned needed = ZK_MAY_READ | (q->type == ZK_GET_ACL ? ZK_MAY_ADMIN : 0);
+    *ret_node = znode_find(l->znodes, q->path);
+    if (*ret_node == NULL) {
+        const bool has_nul = memchr(q->path.data, '\0', q->path.size) != NULL;
+        return q->type == ZK_EXISTS && has_nul ? ZK_BAD_ARGUMENTS : ZK_NO_NODE;
+    }
+    return znode_acl_grants(znode_acl_list((*ret_node)->acl), identities, needed) ? ZK_OK
+                                                                                  : ZK_NO_AUTH;
+}
+
+static void write_results(const struct lease_state *l, struct bytes identities, int32_t type,
+                          const struct znode *node, struct writer *w)
+{
+    const struct zk_stat stat = znode_stat_of(node);
+    if (type == ZK_GET_DATA) {
+        znode_write_data(l, node, w);
+    } else if (type == ZK_GET_CHILDREN || type == ZK_GET_CHILDREN2) {
+        write_children(node, w);
+    } else if (type == ZK_GET_ACL) {
+        write_acl(znode_acl_list(node->acl), identities, w);
+    }
+    if (type == ZK_COUNT_DESCENDANTS) {
+        write_u32(w, node->descendants);
+    } else if (type != ZK_GET_CHILDREN) {
+        zk_write_stat(w, &stat);
+    }
+}
+
+/* Each operation succeeds or fails by itself. */
+static void read_multi(const struct lease_state *l, struct bytes identities,
+                       const struct zk_request *q, struct writer *w)
+{
+    struct reader r = reader_over(q->rest);
+    struct zk_request operation;
+    while (!w->failed && zk_next_operation(&r, &operation)) {
+        const struct znode *node;
+        const enum zk_error error = find_readable(l, identities, &operation, &node);
+        if (error == ZK_OK) {
+            zk_write_result_head(w, operation.type);
+            write_results(l, identities, operation.type, node, w);
+        } else {
+            zk_write_error_result(w, error);
+        }
+    }
+    zk_write_results_end(w);
+}
+
+enum zk_error znode_read(const struct lease_state *l, uint64_t session, struct bytes identities,
+                         const struct zk_request *request, struct writer *w)
+{
+    assert(zk_is(request->type, ZK_READS));
+    switch (request->type) {
+    case ZK_PING:
+        return ZK_OK;
+    case ZK_SYNC:
+        write_bytes(w, request->path);
+        return ZK_OK;
+    case ZK_WHO_AM_I:
+        write_identities(identities, w);
+        return ZK_OK;
+    case ZK_GET_EPHEMERALS:
+        write_ephemerals(l->znodes, session, request->path, w);
+        return ZK_OK;
+    case ZK_MULTI_READ:
+        read_multi(l, identities, request, w);
+        return ZK_OK;
+    default:
+        break;
+    }
+    const struct znode *node;
+    const enum zk_error error = find_readable(l, identities, request, &node);
+    if (error == ZK_OK) {
+        write_results(l, identities, request->type, node, w);
+    }
+    return error;
+}

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * znode.h -- the tree of ZooKeeper's clients, as a part of the replicated state.
+ *
+ * Znodes share the log, the store and the sessions with files, and nothing else.  The tree comes
+ * into being with the first session of ZNODE_PRINCIPAL, so other cells have no record of it.
+ *
+ * A LEASE_CMD_ZNODE carries a client's request as it arrived, and its result is the encoded reply.
+ * Rights are judged where the command is applied, by the *identities* that it carries: a sequence
+ * of encoded struct zk_id.  No outcome is stored, because these clients never repeat a request.
+ */
+#ifndef LEASE_ZNODE_ZNODE_H
+#define LEASE_ZNODE_ZNODE_H
+
+#include "lease/lease.h"
+#include "lease/znode/protocol.h"
+
+enum {
+    ZNODE_NAME_MAX = 16 * 1024, /* Bytes. */
+    ZNODE_PATH_MAX = 64 * 1024,
+    ZNODE_DEPTH_MAX = 256,
+    ZNODE_ACL_MAX = 16 * 1024, /* Bytes of an encoded ACL. */
+    ZNODE_ACL_ENTRIES_MAX = 128,
+    ZNODE_IDENTITIES_MAX = 32, /* Of a connection. */
+    ZNODE_IDENTITIES_BYTES = 3 * 1024,
+    ZNODE_SWEEP_MAX = 1024, /* Znodes that one sweep deletes. */
+};
+
+#define ZNODE_TTL_MS_MAX INT64_C(0xffffffffff)
+
+/* The principal of these sessions.  No native client can have it, because of the '#'. */
+#define ZNODE_PRINCIPAL ZK_TEXT("#zookeeper")
+
+/* The encoded identity that has all rights. */
+#define ZNODE_SUPER ZK_TEXT("\0\0\0\5super\0\0\0\0")
+
+/* The requests of a LEASE_CMD_ZNODE without a session, which only the master makes. */
+enum znode_order {
+    ZNODE_SWEEP = 1, /* Deletes the containers and TTL znodes that are due. */
+};
+
+/* A change that may trigger watches.  Its bytes are borrowed for the observer's call. */
+struct znode_change {
+    enum zk_event event; /* Never ZK_CHILDREN_CHANGED, which follows from the others. */
+    int64_t zxid;
+    struct bytes path;
+    struct bytes acl, parent_acl;
+};
+
+/* `changed` is called while a command is applied, so it must not read the state. */
+struct znode_observer {
+    void (*changed)(void *context, const struct znode_change *change);
+    void *context;
+};
+
+/* Borrows the observer until the next call.  NULL: there is none. */
+void znode_observe(struct lease_state *l, const struct znode_observer *observer);
+
+/* All zero if the cell has no tree. */
+struct znode_counts {
+    int64_t zxid; /* Of the last change. */
+    uint64_t znodes;
+    uint64_t ephemerals;
+    uint64_t bytes; /* Of names, data and ACLs. */
+};
+
+struct znode_counts znode_counts(const struct lease_state *l);
+
+/* The wall clock from which on a ZNODE_SWEEP deletes something; INT64_MAX: never. */
+int64_t znode_due_ms(const struct lease_state *l);
+
+/* False: there is no such znode. */
+bool znode_stat(const struct lease_state *l, struct bytes path, struct zk_stat *ret_stat);
+
+/* Writes the results of a request with the trait ZK_READS, without the reply's head.  If it returns
+ * an error, it has written nothing.  If `w` fails, call it again with more room. */
+enum zk_error znode_read(const struct lease_state *l, uint64_t session, struct bytes identities,
+                         const struct zk_request *request, struct writer *w);
+
+/* Does the ACL of a struct znode_change grant one of these bits of enum zk_permission? */
+bool znode_acl_grants(struct bytes acl, struct bytes identities, unsigned permissions);
+
+#endif
