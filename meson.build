@@ -6,6 +6,7 @@ project('lockd', 'c',
 
 cc = meson.get_compiler('c')
 add_project_arguments('-DLOCKD_VERSION="' + meson.project_version() + '"', '-D_GNU_SOURCE',
+  '-DLOCKD_ZOOKEEPER=' + get_option('zookeeper').to_string('1', '0'),
   cc.get_supported_arguments('-Wconversion', '-Wswitch-enum', '-Wshadow', '-Wstrict-prototypes',
     '-Wvla', '-Wmissing-prototypes', '-Wpointer-arith', '-fno-strict-aliasing',
     '-fstack-protector-strong'),

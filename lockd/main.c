@@ -32,6 +32,7 @@ enum {
     OPTION_DATA_DIR,
     OPTION_HTTP,
     OPTION_BROWSE,
+    OPTION_ZOOKEEPER,
     OPTION_HELP,
     OPTION_CHECK,
     OPTION_LEVEL,
@@ -62,6 +63,7 @@ struct arguments {
     const char *data_dir;
     const char *http;
     bool browse;
+    const char *zookeeper;
 };
 
 const char *argp_program_version = "lockd " LOCKD_VERSION;
@@ -84,6 +86,8 @@ static const struct argp_option options[] = {
     {"http", OPTION_HTTP, "HOST:PORT", 0, "with --dev: the web console, and metrics", 1},
     {"browse", OPTION_BROWSE, NULL, 0,
      "with --http: show files, history, locks and sessions to all visitors", 1},
+    {"zookeeper", OPTION_ZOOKEEPER, "HOST:PORT", 0,
+     "with --dev: where ZooKeeper's clients connect", 1},
     {"join", OPTION_JOIN, NULL, 0, "with init: for a cell that exists", 1},
     {"force", OPTION_FORCE, NULL, 0, "with recover: the majority is lost for good", 1},
     {"salvage", OPTION_SALVAGE, NULL, 0,
@@ -101,6 +105,8 @@ static void check_arguments(const struct argp_state *state, const struct argumen
                                    arguments->http != NULL)) {
         argp_error(state, "--listen, --data-dir and --http require --dev; a configuration has "
                           "fields for them");
+    } else if (!arguments->dev && arguments->zookeeper != NULL) {
+        argp_error(state, "--zookeeper requires --dev; a configuration has a field for it");
     } else if (arguments->browse && arguments->http == NULL) {
         argp_error(state, "--browse requires --dev and --http; a configuration has \"browse\" in "
                           "\"http\"");
@@ -163,6 +169,9 @@ static error_t parse(int key, char *value, struct argp_state *state)
         return 0;
     case OPTION_BROWSE:
         arguments->browse = true;
+        return 0;
+    case OPTION_ZOOKEEPER:
+        arguments->zookeeper = value;
         return 0;
     case OPTION_JOIN:
         arguments->join = true;
@@ -325,7 +334,8 @@ int main(int argc, char **argv)
     const bool read = arguments.dev ? config_dev(arguments.listen, arguments.data_dir,
                                                  arguments.http, &config, error)
                                     : config_read(arguments.config, &config, error);
-    if (!read) {
+    if (!read || (arguments.zookeeper != NULL &&
+                  !config_dev_zookeeper(arguments.zookeeper, &config, error))) {
         fprintf(stderr, "lockd: %s\n", error);
         return EXIT_USAGE;
     }

@@ -294,6 +294,8 @@ static struct service_config service_config_of(const struct config *config,
         .keepalives_busy = BOOT_KEEPALIVES_BUSY,
         .cache_lease_ms = config->cache_lease_ms,
         .cached_max = config->cached_max,
+        .zookeeper = config->zookeeper.listen[0] != '\0',
+        .zookeeper_replies = config->audit.file[0] != '\0',
     };
     memcpy(service.cell, config->cell, STORE_CELL_MAX);
     memcpy(service.operators, config->operators, sizeof service.operators);

@@ -81,7 +81,7 @@ static bool has_tls_port(const struct config *config)
 {
     bool any = false;
     for (uint32_t i = 0; i < config->listeners_count; i++) {
-        any = any || config->listeners[i].tls.on;
+        any = any || (config->listeners[i].tls.on && !config->listeners[i].zookeeper);
     }
     return any;
 }

@@ -53,6 +53,13 @@ static void on_request(void *context, uint64_t now_ms, uint64_t client, uint64_t
     handler->request(handler->context, now_ms, client, tag, request);
 }
 
+static void on_packet(void *context, uint64_t now_ms, uint64_t client,
+                      const struct conn_packet *packet)
+{
+    const struct worker *w = context;
+    w->all->handler.packet(w->all->handler.context, now_ms, client, packet);
+}
+
 static void on_gone(void *context, uint64_t client)
 {
     struct worker *w = context;
@@ -103,12 +110,21 @@ static void on_forwarded(void *context, uint64_t client, const struct conn_forwa
 struct conns_handler worker_inline_handler(struct worker *w)
 {
     return (struct conns_handler){.request = on_request,
+                                  .packet = on_packet,
                                   .forget = on_gone,
                                   .identified = on_identified,
                                   .forwarded = on_forwarded,
                                   .refused = on_refused,
                                   .slow = on_slow,
                                   .context = w};
+}
+
+static void take_packet(struct worker *w, struct batch *batch, uint64_t now_ms, uint64_t client)
+{
+    struct conn_packet packet = *(const struct conn_packet *)batch_read(batch, sizeof packet);
+    packet.bytes = take_bytes(batch, packet.bytes.size);
+    packet.peer = packet.kind == CONN_REQUEST ? NULL : batch_read(batch, sizeof *packet.peer);
+    on_packet(w, now_ms, client, &packet);
 }
 
 static void take_message(struct worker *w, struct batch *batch, uint64_t now_ms)
@@ -119,6 +135,9 @@ static void take_message(struct worker *w, struct batch *batch, uint64_t now_ms)
     case CLIENTS_REQUEST:
         message_unpack_request(batch, &request);
         on_request(w, now_ms, m->client, m->tag, &request);
+        return;
+    case CLIENTS_PACKET:
+        take_packet(w, batch, now_ms, m->client);
         return;
     case CLIENTS_IDENTIFIED:
         on_identified(w, m->client, batch_read(batch, sizeof(struct certified)));
@@ -143,6 +162,7 @@ static void take_message(struct worker *w, struct batch *batch, uint64_t now_ms)
     case CLIENTS_EVENT:
     case CLIENTS_TELL:
     case CLIENTS_NOTIFY:
+    case CLIENTS_PACKETS:
     case CLIENTS_EXTEND:
     case CLIENTS_CLOSE:
     case CLIENTS_REVOKE:

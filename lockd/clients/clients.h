@@ -95,6 +95,7 @@ bool clients_use_batches(const struct clients *all);
 void clients_reply(struct clients *all, uint64_t client, uint64_t tag,
                    struct wire_reply *reply);
 void clients_notify(struct clients *all, uint64_t client, const struct wire_notification *n);
+void clients_send_packets(struct clients *all, uint64_t client, const struct conn_output *output);
 void clients_tell(struct clients *all, uint64_t client, uint64_t watch);
 void clients_extend_deadline(struct clients *all, uint64_t client, uint64_t tag);
 void clients_pause(struct clients *all, bool paused);

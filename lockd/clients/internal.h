@@ -31,12 +31,14 @@ enum clients_message {
     CLIENTS_EVENT,  /* A notification follows, whose event the next CLIENTS_TELL sends. */
     CLIENTS_TELL,
     CLIENTS_NOTIFY, /* A notification follows. */
+    CLIENTS_PACKETS, /* A struct conn_output follows, and its bytes. */
     CLIENTS_EXTEND,
     CLIENTS_CLOSE,  /* A pointer to the reason follows. */
     CLIENTS_REVOKE, /* A pointer to a TLS context follows. */
     CLIENTS_MASTER, /* A struct conns_master follows. */
     /* To the loop: */
     CLIENTS_REQUEST, /* A request follows. */
+    CLIENTS_PACKET,  /* A struct conn_packet follows, its bytes, and its peer if it has one. */
     CLIENTS_GONE,
     CLIENTS_IDENTIFIED, /* A struct certified follows. */
     CLIENTS_FORWARDED,  /* A struct conn_forwarded follows. */
@@ -135,6 +137,18 @@ static inline struct worker_message *put_message(struct channel *to, enum client
     struct worker_message *message = channel_add(to, sizeof *message);
     *message = (struct worker_message){.kind = kind, .client = client};
     return message;
+}
+
+static inline void put_bytes(struct channel *to, struct bytes bytes)
+{
+    if (bytes.size > 0) {
+        memcpy(channel_add(to, bytes.size), bytes.data, bytes.size);
+    }
+}
+
+static inline struct bytes take_bytes(struct batch *batch, size_t size)
+{
+    return bytes_of(size > 0 ? batch_read(batch, size) : "", size);
 }
 
 /* output.c */

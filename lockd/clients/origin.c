@@ -10,7 +10,14 @@
 #include <string.h>
 
 enum { VERSION = 1, FIXED_MAX = 128 /* Bytes of all fields but the texts. */ };
-enum { FLAG_TLS = 1, FLAG_LOCAL = 2, FLAG_FORWARDS = 4, FLAG_CREDENTIAL = 8, FLAGS_ALL = 15 };
+enum {
+    FLAG_TLS = 1,
+    FLAG_LOCAL = 2,
+    FLAG_FORWARDS = 4,
+    FLAG_CREDENTIAL = 8,
+    FLAG_ZOOKEEPER = 16,
+    FLAGS_ALL = 31,
+};
 
 static void append_hex(struct wire_buffer *out, const uint8_t *bytes, size_t size)
 {
@@ -31,7 +38,7 @@ void origin_print(const struct origin *origin, struct wire_buffer *out)
     write_u16(&w, origin->to);
     write_u64(&w, origin->identity);
     write_u8(&w, (uint8_t)(origin->tls * FLAG_TLS | origin->local * FLAG_LOCAL |
-                           origin->forwards * FLAG_FORWARDS |
+                           origin->forwards * FLAG_FORWARDS | origin->zookeeper * FLAG_ZOOKEEPER |
                            origin->has_credential * FLAG_CREDENTIAL));
     write_bytes(&w, bytes_of(origin->principal, strlen(origin->principal)));
     write_bytes(&w, bytes_of(origin->address, strlen(origin->address)));
@@ -76,6 +83,7 @@ bool origin_parse(struct wire_text line, uint8_t *scratch, struct origin *ret_or
     o.tls = (flags & FLAG_TLS) != 0;
     o.local = (flags & FLAG_LOCAL) != 0;
     o.forwards = (flags & FLAG_FORWARDS) != 0;
+    o.zookeeper = (flags & FLAG_ZOOKEEPER) != 0;
     o.has_credential = (flags & FLAG_CREDENTIAL) != 0;
     if (flags > FLAGS_ALL || !read_word(&r, o.principal, sizeof o.principal) ||
         !read_word(&r, o.address, sizeof o.address)) {
@@ -86,7 +94,8 @@ bool origin_parse(struct wire_text line, uint8_t *scratch, struct origin *ret_or
     o.certificates = read_bytes(&r);
     /* Only a private port yields a credential, and only TLS a certificate. */
     if (!read_done(&r) || (o.has_credential && !o.tls && !o.local) ||
-        (o.certificates.size > 0 && !o.tls) || (o.tls && o.local)) {
+        (o.certificates.size > 0 && !o.tls) || (o.tls && o.local) ||
+        (o.zookeeper && (o.local || o.has_credential))) {
         return false;
     }
     memcpy(o.credential.hash, hash, CREDENTIAL_HASH);
@@ -127,13 +136,15 @@ bool origin_find_port(const struct origin *origin, bool link_has_tls, const stru
     for (uint32_t i = 0; i < config->listeners_count && !origin->local; i++) {
         const struct config_listener *port = &config->listeners[i];
         if (port->tls.on == origin->tls && strcmp(port->principal, origin->principal) == 0 &&
+            port->zookeeper == origin->zookeeper &&
             (*ret_port == config->listeners_count || port->forward == origin->forwards)) {
             *ret_port = i;
         }
     }
     snprintf(ret_detail, WIRE_DETAIL_MAX,
              "the master, replica %u, has no port like this one (principal \"%s\", %s TLS); use "
-             "another port, or give all replicas the same \"listeners\"",
-             config->replica, origin->principal, origin->tls ? "with" : "without");
+             "another port, or give all replicas the same \"%s\"",
+             config->replica, origin->principal, origin->tls ? "with" : "without",
+             origin->zookeeper ? "zookeeper" : "listeners");
     return origin->local || *ret_port < config->listeners_count;
 }

@@ -32,6 +32,7 @@ struct origin {
     bool tls;
     bool local;    /* It is the local socket. */
     bool forwards; /* It forwards all its connections. */
+    bool zookeeper; /* It speaks ZooKeeper's protocol. */
     /* The client: */
     char address[ADDRESS_MAX];
     bool has_credential;

@@ -51,6 +51,18 @@ void clients_notify(struct clients *all, uint64_t client, const struct wire_noti
     }
 }
 
+void clients_send_packets(struct clients *all, uint64_t client, const struct conn_output *output)
+{
+    struct worker *w = worker_of(all, client);
+    if (w->threaded) {
+        put_message(w->replies, CLIENTS_PACKETS, client);
+        put_bytes(w->replies, bytes_of(output, sizeof *output));
+        put_bytes(w->replies, output->bytes);
+    } else {
+        conns_send_packets(w->conns, client, output);
+    }
+}
+
 void clients_set_event(struct clients *all, const struct wire_notification *event)
 {
     all->event = event;
@@ -144,6 +156,7 @@ static void take_reply(struct worker *w, struct batch *batch)
     const struct worker_message *m = batch_read(batch, sizeof *m);
     struct wire_reply reply;
     struct wire_notification notification;
+    struct conn_output output;
     const struct conn_accepted *accepted;
     void *pointer;
     switch (m->kind) {
@@ -167,6 +180,11 @@ static void take_reply(struct worker *w, struct batch *batch)
         message_unpack_notification(batch, &notification);
         conns_notify(w->conns, m->client, &notification);
         return;
+    case CLIENTS_PACKETS:
+        output = *(const struct conn_output *)batch_read(batch, sizeof output);
+        output.bytes = take_bytes(batch, output.bytes.size);
+        conns_send_packets(w->conns, m->client, &output);
+        return;
     case CLIENTS_EXTEND:
         conns_extend_deadline(w->conns, m->client, m->tag);
         return;
@@ -183,6 +201,7 @@ static void take_reply(struct worker *w, struct batch *batch)
         return;
     case CLIENTS_FORWARDED:
     case CLIENTS_REQUEST:
+    case CLIENTS_PACKET:
     case CLIENTS_GONE:
     case CLIENTS_IDENTIFIED:
     case CLIENTS_REFUSED:

@@ -28,6 +28,18 @@ static void on_request(void *context, uint64_t now_ms, uint64_t client, uint64_t
     w->has_news = true;
 }
 
+static void on_packet(void *context, uint64_t now_ms, uint64_t client,
+                      const struct conn_packet *packet)
+{
+    (void)now_ms;
+    struct worker *w = context;
+    put_message(w->requests, CLIENTS_PACKET, client);
+    put_bytes(w->requests, bytes_of(packet, sizeof *packet));
+    put_bytes(w->requests, packet->bytes);
+    put_bytes(w->requests, bytes_of(packet->peer, packet->peer == NULL ? 0 : sizeof *packet->peer));
+    w->has_news = true;
+}
+
 static void on_gone(void *context, uint64_t client)
 {
     struct worker *w = context;
@@ -135,6 +147,7 @@ static void *run(void *argument)
     pthread_setname_np(pthread_self(), name);
     conns_adopt(w->conns,
                 &(struct conns_handler){.request = on_request,
+                                        .packet = on_packet,
                                         .forget = on_gone,
                                         .identified = on_identified,
                                         .forwarded = on_forwarded,

@@ -249,6 +249,7 @@ bool config_parse(const char *path, const char *text, size_t size, struct config
     good = good && config_read_listeners(&source, json_object_get(root, "listeners"), &config);
     good =
         good && config_read_other_cells(&source, json_object_get(root, "other_cells"), &config);
+    good = good && config_read_zookeeper(&source, json_object_get(root, "zookeeper"), &config);
     good = good && config_read_limits(&source, json_object_get(root, "limits"), &config);
     good = good && set_local_socket(&source, json_object_get(root, "local_socket"), &config);
     good = good && check_relations(&source, &config);

@@ -81,8 +81,18 @@ struct config_listener {
     char advertise[ADDRESS_MAX]; /* Its address for clients; empty: `listen`. */
     char principal[LEASE_PRINCIPAL_MAX + 1];
     bool forward; /* All its connections are forwarded to the master. */
+    bool zookeeper; /* It speaks ZooKeeper's protocol.  Only the last port can. */
     bool has_tls; /* It has a setting of its own; otherwise `tls` is the first port's. */
     struct config_tls tls;
+};
+
+/* The name under which ZooKeeper's clients have limits, and appear in the audit log. */
+#define CONFIG_ZOOKEEPER_PRINCIPAL "zookeeper"
+
+/* The port for ZooKeeper's clients; lockd.conf(5) describes it. */
+struct config_zookeeper {
+    char listen[ADDRESS_MAX];               /* "": there is none. */
+    char super_digest[CONFIG_IDENTITY_MAX]; /* The identity that has all rights; "": none. */
 };
 
 /* Clients whose certificate has this name act as `principal`.  If that is "", they act as that
@@ -123,6 +133,7 @@ struct config {
     char first_admin[LEASE_PRINCIPAL_MAX + 1]; /* "": a new cell is open. */
     struct config_audit audit;
     struct config_http http;
+    struct config_zookeeper zookeeper;
     struct config_limit limits[CONFIG_LIMITS_MAX];
     uint32_t limits_count;
 
@@ -178,5 +189,9 @@ bool config_parse(const char *path, const char *text, size_t size, struct config
  * port for browsers. */
 bool config_dev(const char *listen, const char *data_dir, const char *http,
                 struct config *ret_config, char ret_error[CONFIG_ERROR_MAX]);
+
+/* Adds the port of `--zookeeper` to the configuration of `--dev`. */
+bool config_dev_zookeeper(const char *listen, struct config *config,
+                          char ret_error[CONFIG_ERROR_MAX]);
 
 #endif

@@ -243,6 +243,10 @@ static const struct field fields[] = {
      "false, where browsers and monitoring connect: \"host:port\", or {\"listen\": "
      "\"host:port\", \"tls\": ..., \"browse\": ..., \"principal\": ..., \"hosts\": [...]}",
      false},
+    {"zookeeper", is_any, 0, 0, 0,
+     "false, or the port for ZooKeeper's clients: {\"listen\": \"host:port\", \"tls\": ..., "
+     "\"super_digest\": ...}",
+     false},
     {"local_socket", read_text, INTO(local_socket), 0, CONFIG_SOCKET_MAX - 1,
      "the path of a socket for this machine's administrator, of up to 107 bytes, or \"\" for "
      "none",

@@ -11,6 +11,7 @@
  *     other_cells.c  how a master connects to the other cells of its group
  *     audit.c        the log of requests
  *     http.c         the port for browsers and monitoring
+ *     zookeeper.c    the port for ZooKeeper's clients
  *     members.c      an object of the file, by a table of its members
  *     error.c        error messages, with their position in the file
  */
@@ -100,6 +101,9 @@ bool config_read_audit(const struct source *source, const json_t *value,
 /* Reads the value of the field `http`.  NULL and false mean that there is no such port.  Call
  * it after the field `tls` is read. */
 bool config_read_http(const struct source *source, const json_t *value, struct config *config);
+
+/* Reads the field `zookeeper`, which may be NULL, after all other ports. */
+bool config_read_zookeeper(const struct source *source, const json_t *value, struct config *config);
 
 /* Sets the default path of the local socket, which is in data_dir.  False: the path is too
  * long. */

@@ -115,7 +115,7 @@ bool config_check_listeners(const struct source *source, const struct config *co
                              "\"local_socket_forwards\" needs \"peer_tls\", because otherwise "
                              "the peer port would give the rights of root to others");
     }
-    for (uint32_t i = 0; i < config->listeners_count; i++) {
+    for (uint32_t i = 0; i < config->listeners_count && !config->listeners[i].zookeeper; i++) {
         const struct config_listener *listener = &config->listeners[i];
         if (config->peers_count > 1 && listener->forward && listener->tls.on &&
             !config->peer_tls.on) {

@@ -268,7 +268,7 @@ bool backlog_add(struct service *s, const struct pending *pending,
     heap_insert(&b->heap, &d->by_finish, leaves_before);
     list_init(&d->by_age);
     list_init(&d->by_client);
-    if (!frees) {
+    if (!frees && pending->op != 0) { /* Without a reply, a refusal would go unnoticed. */
         list_push_back(&b->by_age, &d->by_age);
         list_push_back(&d->client->refusable, &d->by_client);
     }

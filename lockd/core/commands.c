@@ -35,6 +35,7 @@
 #include "lockd/core/twophase/twophase.h"
 #include "lockd/core/tables.h"
 #include "lockd/core/txn.h"
+#include "lockd/core/znode/hooks.h"
 
 #include "paxos/base/hash.h"
 #include "paxos/base/pure.h"
@@ -337,6 +338,18 @@ bool commands_queue_own(struct service *s, const struct lease_command *command, 
            admit(s, &pending, command) != QUEUE_REFUSED;
 }
 
+bool commands_queue_in_order(struct service *s, uint64_t client,
+                             const struct lease_command *command)
+{
+    struct pending pending = {
+        .client = client, .since_ms = s->now_ms, .size = (uint32_t)lease_command_size(command)};
+    if (pending.size > s->config.paxos.value_max || !has_room(s, pending.size)) {
+        return false;
+    }
+    return backlog_delays(s, &pending, command) ? backlog_add(s, &pending, command)
+                                                : admit(s, &pending, command) != QUEUE_REFUSED;
+}
+
 void commands_request(struct service *s, const struct service_request *request,
                       struct bytes path)
 {
@@ -587,6 +600,9 @@ static void on_applied(void *context, const struct lease_at *at,
         sessions_applied(s, at, command, result);
         locks_settled(s, at);
         ownership_applied(s, command, result);
+        if (SERVES_ZOOKEEPER(s)) {
+            zookeeper_applied(s, at, command, result);
+        }
         if (s->in_group || command->type == LEASE_CMD_GROUP) {
             orders_applied(s, command);
             twophase_applied(s, at, command, result);
@@ -739,7 +755,7 @@ void commands_init(struct service *s)
     q->capacity = s->config.queue_commands_max;
     q->commands = table_new(s, q->capacity, sizeof *q->commands);
     q->bytes_max = s->config.queue_bytes_max;
-    q->bytes.capacity = pending_ring_size(s->config.queue_bytes_max, s->batch_bytes);
+    q->bytes.capacity = pending_ring_size(s->config.queue_bytes_max, s->config.paxos.value_max);
     q->bytes.data = table_new(s, q->bytes.capacity, 1);
 }
 

@@ -27,6 +27,12 @@ enum queued commands_queue(struct service *s, const struct service_request *requ
  * all members support.  Returns false if it is refused. */
 bool commands_queue_own(struct service *s, const struct lease_command *command, uint64_t order);
 
+/* Queues a command of this client, which gets no reply.  The command may be as large as a log
+ * entry.  It keeps its place among the client's commands, and is dropped only when the mastership
+ * is lost.  Returns false if there is no room now. */
+bool commands_queue_in_order(struct service *s, uint64_t client,
+                             const struct lease_command *command);
+
 /* Appends a command to the queue, which must have room for it.  `pending->size` is the size
  * of the encoded command. */
 void commands_push(struct service *s, const struct pending *pending,

@@ -24,6 +24,7 @@
  *     overview.h       what an operator looks at first
  *     group.h          the cell as a member of a group
  *     twophase/        two-phase commit for cross-cell transactions
+ *     znode/           ZooKeeper's clients
  *     members.h        changes of the members and of the master
  *     snapshots.h      snapshot pieces, trimming of the log
  *     wrapped.h        snapshot pieces for clients of an older level
@@ -116,6 +117,7 @@ struct service {
     struct tables *tables;
     struct waiting *waiting;
     struct watches *watches;
+    struct zookeeper *zookeeper;
 
     uint8_t *txn_body;      /* `batch_bytes`, in which a transaction is encoded; NULL: there
                               * was none yet. */

@@ -121,8 +121,8 @@ bool pending_next_batch(const struct pending_queue *q, uint32_t count_max, size_
     while (count < q->queued && count < count_max && q->next + size != stop) {
         const struct pending *command = command_at(q, q->count - q->queued + count);
         const size_t more = reads_of(command);
-        if (size_max - size < command->size ||
-            (count > 0 && more > 0 && reads + more > size_max)) {
+        if (count > 0 &&
+            (size + command->size > size_max || (more > 0 && reads + more > size_max))) {
             break;
         }
         size += command->size;

@@ -111,9 +111,8 @@ static inline size_t pending_ring_size(size_t bytes_max, size_t piece_max)
 uint8_t *pending_push(struct pending_queue *q, const struct pending *command);
 
 /* Returns the encoded commands of the next batch to propose, in order: at most `count_max`
- * commands and `size_max` bytes.  They return about `ret_reads` bytes, which is more than
- * `size_max` only for a single command.  False when nothing is queued or too many slots are
- * open.  No command may be larger than `size_max`. */
+ * commands.  They return about `ret_reads` bytes.  That, or their size, is more than `size_max`
+ * only for a single command.  False when nothing is queued or too many slots are open. */
 bool pending_next_batch(const struct pending_queue *q, uint32_t count_max, size_t size_max,
                         struct bytes *ret_bytes, uint32_t *ret_count, size_t *ret_reads);
 

@@ -31,6 +31,7 @@
 #include "lockd/core/txn.h"
 #include "lockd/core/waiting.h"
 #include "lockd/core/watch/watches.h"
+#include "lockd/core/znode/hooks.h"
 
 #include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
@@ -72,6 +73,9 @@ void service_update_mastership(struct service *s)
     }
     if (old_epoch != 0) {
         s->was_master = true;
+        if (SERVES_ZOOKEEPER(s)) {
+            zookeeper_lost(s);
+        }
         backlog_lost(s);
         commands_lost(s);
         reads_lost(s);
@@ -88,6 +92,9 @@ void service_update_mastership(struct service *s)
         watches_begin(s);
         caches_begin(s);
         twophase_begin(s);
+        if (SERVES_ZOOKEEPER(s)) {
+            zookeeper_begin(s);
+        }
     }
 }
 
@@ -308,6 +315,9 @@ static void forget_all(struct service *s)
         caches_forget(s, s->forgotten[i]);
         waiting_forget(s, s->forgotten[i]);
         watches_forget(s, s->forgotten[i]);
+        if (SERVES_ZOOKEEPER(s)) {
+            zookeeper_forget(s, s->forgotten[i]);
+        }
     }
     if (!s->turned) { /* Otherwise the caller borrows the output. */
         forget_replies(s);
@@ -474,6 +484,9 @@ static uint64_t wake_at(const struct service *s)
     if (s->in_group) {
         at_ms = min_of(at_ms, min_of(twophase_wake_ms(s), map_check_wake_ms(s)));
     }
+    if (SERVES_ZOOKEEPER(s)) {
+        at_ms = min_of(at_ms, zookeeper_wake_ms(s));
+    }
     /* An earlier time than now would make the next turn count as late. */
     return at_ms > s->now_ms ? at_ms : s->now_ms;
 }
@@ -496,6 +509,9 @@ static void propose(struct service *s, uint64_t wall_ms)
     if (s->in_group) {
         twophase_tick(s);
         map_check_confirm(s);
+    }
+    if (SERVES_ZOOKEEPER(s)) {
+        zookeeper_propose(s);
     }
     cache_release(s);
     backlog_release(s);
@@ -562,6 +578,9 @@ const struct service_output *service_turn(struct service *s, uint64_t now_ms, ui
         s->output.map_round = map_check_tick(s);
         s->output.more = s->output.more || twophase_may_begin(s, ready);
     }
+    if (SERVES_ZOOKEEPER(s)) {
+        zookeeper_answer(s, ready->confirmed, &s->output);
+    }
     s->wake_at_ms = wake_at(s);
     s->output.wake_at_ms = s->wake_at_ms;
     s->turned = true;
@@ -583,6 +602,9 @@ void service_advance(struct service *s)
     waiting_recycle(s);
     caches_recycle(s);
     snapshots_recycle(s);
+    if (SERVES_ZOOKEEPER(s)) {
+        zookeeper_recycle(s);
+    }
     paxos_advance(s->paxos);
     if (s->check_slot != 0) {
         paxos_checked(s->paxos, s->check_slot, s->check_digest);

@@ -68,6 +68,8 @@ struct service_config {
     uint32_t cached_max;         /* Cached names of all sessions together. */
     uint32_t keepalives_busy;    /* At this rate of KeepAlives per second, leases are stretched;
                                   * 0: never. */
+    bool zookeeper;              /* It serves ZooKeeper's clients; see znode/zookeeper.h. */
+    bool zookeeper_replies;      /* The output also has the replies to their writes. */
     char operators[LEASE_ACL_NAME_MAX + 1];    /* The name of their ACL; "": there are none. */
     char first_admin[LEASE_PRINCIPAL_MAX + 1]; /* With whom this replica has founded its cell;
                                                 * "": it has joined, or founded it open. */
@@ -719,6 +721,8 @@ struct service_ownership {
     uint64_t omitted;  /* So many similar ones were left out before this one. */
 };
 
+struct zookeeper_output; /* In znode/zookeeper.h. */
+
 struct service_output {
     const struct paxos_message *at_once; /* Send these first, then `released`. */
     const struct paxos_message *released;
@@ -750,6 +754,7 @@ struct service_output {
     uint32_t relays_count;
     /* If not 0: read the map of each other cell of the group, for service_map_read(). */
     uint32_t map_round;
+    const struct zookeeper_output *zookeeper; /* NULL unless the service has such clients. */
     uint64_t wake_at_ms; /* Call service_turn() no later than this. */
     bool more;           /* Work is left over: call service_turn() again at once. */
 };

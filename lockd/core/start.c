@@ -28,6 +28,7 @@
 #include "lockd/core/txn.h"
 #include "lockd/core/waiting.h"
 #include "lockd/core/watch/watches.h"
+#include "lockd/core/znode/hooks.h"
 
 #include "paxos/base/pure.h"
 
@@ -66,6 +67,9 @@ struct service *service_new(const struct service_config *config,
     for (size_t i = 0; i < sizeof inits / sizeof inits[0]; i++) {
         inits[i](s);
     }
+    if (SERVES_ZOOKEEPER(s)) {
+        zookeeper_init(s);
+    }
     s->state = lease_new(allocator, &config->limits);
     s->paxos_block = table_new(s, paxos_size(&config->paxos), 1);
     return s;
@@ -75,6 +79,9 @@ void service_free(struct service *s)
 {
     if (s == NULL) {
         return;
+    }
+    if (SERVES_ZOOKEEPER(s)) {
+        zookeeper_free(s);
     }
     backlog_free(s);
     twophase_free(s);

@@ -36,6 +36,7 @@
 #include "lockd/os/last_backup.h"
 #include "lockd/os/listener.h"
 #include "lockd/os/polling.h"
+#include "lockd/os/recent.h"
 #include "lockd/peers/peer.h"
 #include "lockd/steward/steward.h"
 #include "lockd/store/writer.h"
@@ -119,6 +120,8 @@ struct loop {
 
     struct store_scrub damage; /* The last damage that was logged. */
 
+    struct recent zookeeper_refusals; /* Those that were logged. */
+
     struct paxos_note note; /* The last one logged. */
     uint64_t note_ms;       /* When `note` was logged. */
     uint64_t note_repeats;
@@ -135,6 +138,12 @@ struct loop {
 /* Replies to a request: counts it, logs it and sends the answer.  `tag` is the tag from
  * on_client_request() in loop.c, with the time of the request. */
 void loop_reply(struct loop *l, uint64_t client, uint64_t tag, struct wire_reply *reply);
+
+/* Take a packet of a ZooKeeper client, and send the output for such clients; see zookeeper/.  A
+ * build without LOCKD_ZOOKEEPER calls neither. */
+void loop_on_packet(void *context, uint64_t now_ms, uint64_t client,
+                    const struct conn_packet *packet);
+void loop_send_packets(struct loop *l, uint64_t now_ms, const struct zookeeper_output *out);
 
 /* Call loop_poll_for() with each batch that goes to the writer. */
 void loop_poll_init(struct loop *l);

@@ -249,6 +249,11 @@ static void announce(struct loop *l)
         http_address(l->http, http);
         printf(" http=%s", http);
     }
+    if (l->config->zookeeper.listen[0] != '\0') {
+        char zookeeper[ADDRESS_MAX];
+        listener_address(l->ports[l->config->listeners_count - 1].listener, zookeeper);
+        printf(" zookeeper=%s", zookeeper);
+    }
     printf("\n");
     fflush(stdout);
     trace_event(TRACE_INFO, "replica.ready", trace_text("client", client),
@@ -398,6 +403,9 @@ static void start_watchers(struct loop *l)
  * or another port has its kind. */
 static bool is_announced(const struct config *config, const struct config_listener *port)
 {
+    if (port->zookeeper) {
+        return false;
+    }
     for (uint32_t i = 0; i < config->listeners_count && port->forward; i++) {
         const struct config_listener *other = &config->listeners[i];
         if (!other->forward && other->tls.on == port->tls.on &&
@@ -453,6 +461,7 @@ static bool open_clients(struct loop *l, char ret_error[CONFIG_ERROR_MAX])
 {
     const struct conns_handler handler = {.accepted = on_client_new,
                                           .request = on_client_request,
+                                          .packet = LOCKD_ZOOKEEPER ? loop_on_packet : NULL,
                                           .forget = on_client_gone,
                                           .forwarded = loop_on_forwarded,
                                           .refused = on_client_refused,

@@ -124,6 +124,9 @@ void loop_act(struct loop *l, uint64_t now_ms, const struct service_output *out)
     for (uint32_t i = 0; i < out->replies_count; i++) {
         reply(l, now_ms, &out->replies[i]);
     }
+    if (LOCKD_ZOOKEEPER && out->zookeeper != NULL) {
+        loop_send_packets(l, now_ms, out->zookeeper);
+    }
     loop_revoke(l, out);
     loop_log(l, now_ms, out);
 }

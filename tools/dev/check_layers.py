@@ -96,7 +96,7 @@ TABLE = (
     ("lockd/clients/*", ["lockd/clients/*", *DAEMON, "lockd/core/service.h",
                          "libclient/shared/wire/wire.h", "libclient/shared/wire/fields.h",
                          "libclient/shared/tls/tls.h", "libclient/shared/tls/credential.h",
-                         "lockd/core/forward.h", "paxos/paxos.h"], SHELL),
+                         "lockd/core/forward.h", "paxos/paxos.h", "lease/znode/protocol.h"], SHELL),
     # To other cells the daemon is a client, with liblockd's engine and driver.
     ("lockd/cells/*",
      ["lockd/cells/*", *DAEMON, "lease/api/*", "paxos/base/*", "libclient/shared/tls/tls.h",

@@ -238,6 +238,10 @@ bool tls_stream_has_uri_below(const struct tls_stream *stream, const char *begin
  * Returns false if there are no more names. */
 bool tls_stream_name(const struct tls_stream *stream, size_t at, char ret_name[TLS_NAME_MAX]);
 
+/* Writes the subject of the other side's certificate as in RFC 2253, with UTF-8 unescaped.  It is
+ * "" if there is no certificate, or if `size` bytes are too few. */
+void tls_stream_subject(const struct tls_stream *stream, char *ret_subject, size_t size);
+
 /* For a stream that is READY or ENDED: whether the revocation lists of `context` name the other
  * side's certificate, or one of its intermediate CAs. */
 bool tls_stream_is_revoked(const struct tls_stream *stream, const struct tls_context *context);

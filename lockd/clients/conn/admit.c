@@ -63,7 +63,7 @@ static bool check_certificate(struct conn *c, uint64_t now_ms, const struct orig
                  vouched == NULL ? "out of memory" : tls_stream_why(vouched));
         return refuse(c, now_ms, origin, vouched == NULL ? WIRE_OVERLOADED : WIRE_DENIED, detail);
     }
-    return certificates_identify(config, vouched, ret_who, detail) ||
+    return c->zookeeper || certificates_identify(config, vouched, ret_who, detail) ||
            refuse(c, now_ms, origin, WIRE_DENIED, detail);
 }
 
@@ -97,7 +97,9 @@ static void admit(struct conn *c, uint64_t now_ms, const struct origin *origin)
         return;
     }
     f->via = origin->from;
+    memcpy(f->address, origin->address, sizeof f->address);
     c->port = client.port;
+    c->zookeeper = origin->zookeeper;
     c->principal = conns_port_principal(all->config, client.port);
     if (origin->tls && !check_certificate(c, now_ms, origin, &client.who)) {
         return;

@@ -122,7 +122,9 @@ void conn_kill(struct conn *c, const char *reason)
     close(c->fd);
     c->fd = -1;
     c->state = CONN_DEAD;
-    tags_release_all(all->tags, &c->tags);
+    if (!c->zookeeper) {
+        tags_release_all(all->tags, &c->tags);
+    }
     conn_drop_input(c);
     hash_table_remove(&all->table, &c->by_number, hash64(&c->number, sizeof c->number));
     list_unlink(&c->open_at);
@@ -303,8 +305,8 @@ void conns_free(struct conns *all)
 }
 
 /* A client that expects TLS would take a plain refusal for a wrong port, and wouldn't retry. */
-static void refuse_client(const struct conn_accepted *accepted, const char *from,
-                          uint32_t clients_max)
+static void refuse_client(const struct conns *all, const struct conn_accepted *accepted,
+                          const char *from)
 {
     trace_event(TRACE_WARN, "client.refused", trace_text("from", from),
                 trace_text("reason", "too many connections"));
@@ -312,9 +314,9 @@ static void refuse_client(const struct conn_accepted *accepted, const char *from
     struct wire_refusal refusal = {.error = WIRE_OVERLOADED, .id = "null"};
     snprintf(refusal.detail, sizeof refusal.detail,
              "this replica has too many connections: at most %u (clients_max); try again later",
-             clients_max);
+             all->clients_max);
     wire_print_refusal(&out, &refusal);
-    if (!out.failed && accepted->tls == NULL) {
+    if (!out.failed && accepted->tls == NULL && !conns_is_zookeeper(all->config, accepted->port)) {
         const ssize_t sent =
             send(accepted->fd, out.data, out.size, MSG_NOSIGNAL | MSG_DONTWAIT);
         (void)sent;
@@ -441,7 +443,7 @@ void conns_accept(struct conns *all, uint64_t client, const struct conn_accepted
                            conns_have_room(all, /* is_local= */ true));
     struct conn *c = has_room ? conn_new(all, client, accepted->fd) : NULL;
     if (c == NULL) {
-        refuse_client(accepted, name, all->clients_max);
+        refuse_client(all, accepted, name);
         tls_context_release(accepted->tls);
         all->handler.forget(all->handler.context, client);
         return;
@@ -450,6 +452,7 @@ void conns_accept(struct conns *all, uint64_t client, const struct conn_accepted
     c->principal = accepted->principal;
     c->port = accepted->port;
     c->use = first_use(all->config, c->port);
+    c->zookeeper = conns_is_zookeeper(all->config, c->port);
     c->no_request = true;
     c->stranger = c->principal[0] == '\0';
     c->reply_bytes = CONN_REPLY_ASSUMED;

@@ -41,6 +41,9 @@
  * A client that shuts down its sending side still gets the replies to its requests.  Then the
  * connection is closed.
  *
+ * A client of the port for ZooKeeper sends packets instead of lines, under the same limits; see
+ * packets.c.
+ *
  * A connection may be forwarded to the master, over a *link* of its own; see forward.h.  A link
  * counts towards clients_max at both ends.
  */
@@ -89,6 +92,7 @@ enum {
     CONN_RESERVED_THREAD = 8, /* And so many for each of io_threads. */
     CONN_SWEEP_MS = 500,      /* Interval between checks of the deadlines. */
     CONN_ACTIVE_MS = 10,      /* Interval in which conns_active_clients() counts clients. */
+    CONN_SUBJECT_MAX = 1024,
     CONN_PORTS_MAX = 16,
     CONN_PORT_PEERS = CONN_PORTS_MAX - 1, /* The port of links. */
     CONN_LINK_PLAIN = 'F', /* The first byte of a link. */
@@ -118,6 +122,29 @@ struct conn_forwarded {
     char address[ADDRESS_MAX];
 };
 
+enum conn_packet_kind { CONN_WORD, CONN_HELLO, CONN_REQUEST };
+
+/* What a ZooKeeper client's connection shows about it. */
+struct conn_peer {
+    char address[ADDRESS_MAX];
+    char subject[CONN_SUBJECT_MAX]; /* Of its certificate; "": it has none that fits. */
+};
+
+/* A packet of a ZooKeeper client, without its length, or a four-letter word. */
+struct conn_packet {
+    enum conn_packet_kind kind;
+    uint32_t number; /* On its connection, from 1. */
+    struct bytes bytes;
+    const struct conn_peer *peer; /* NULL for CONN_REQUEST. */
+};
+
+/* Output for a ZooKeeper client. */
+struct conn_output {
+    struct bytes bytes;
+    uint32_t answered, answered_bytes; /* The packets that it answers, and their size. */
+    const char *closed;                /* Not NULL: a constant reason to close afterwards. */
+};
+
 /* Callbacks for requests and for the end of a connection.  `client` is a number that is never
  * reused.  The request is borrowed for the call. */
 struct conns_handler {
@@ -125,6 +152,8 @@ struct conns_handler {
     void (*accepted)(void *context, uint64_t client, const struct address *from);
     void (*request)(void *context, uint64_t now_ms, uint64_t client, uint64_t tag,
                     const struct wire_request *request);
+    void (*packet)(void *context, uint64_t now_ms, uint64_t client,
+                   const struct conn_packet *packet);
     void (*forget)(void *context, uint64_t client);
     /* The client's certificate shows who it is.  Comes before its first request. */
     void (*identified)(void *context, uint64_t client, const struct certified *who);
@@ -180,6 +209,8 @@ void conns_tell(struct conns *all, uint64_t client, uint64_t watch);
 /* Prints a whole notification. */
 void conns_notify(struct conns *all, uint64_t client, const struct wire_notification *n);
 
+void conns_send_packets(struct conns *all, uint64_t client, const struct conn_output *output);
+
 /* Makes an outstanding request patient, so that later requests can be read. */
 void conns_extend_deadline(struct conns *all, uint64_t client, uint64_t tag);
 
@@ -212,6 +243,11 @@ uint32_t conns_links(const struct conns *all);
 static inline const char *conns_port_principal(const struct config *config, uint32_t port)
 {
     return port < config->listeners_count ? config->listeners[port].principal : LEASE_ROOT;
+}
+
+static inline bool conns_is_zookeeper(const struct config *config, uint32_t port)
+{
+    return LOCKD_ZOOKEEPER && port < config->listeners_count && config->listeners[port].zookeeper;
 }
 
 /* Backpressure for all clients: while paused, no request is taken. */

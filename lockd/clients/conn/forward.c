@@ -167,7 +167,8 @@ static void fail(struct conn_forward *f, uint64_t now_ms)
                     trace_text("principal", c->principal), trace_text("reason", f->detail));
     }
     c->use = CONN_PARSES;
-    if (is_refused && !f->asked) { /* The client has no other way to learn the reason. */
+    /* The client has no other way to learn the reason.  No follower answers a ZooKeeper client. */
+    if ((is_refused && !f->asked) || c->zookeeper) {
         conn_refuse_all(c, now_ms, f->error, f->detail);
     }
 }
@@ -176,7 +177,9 @@ static void dismiss(struct conn_forward *f)
 {
     struct conn *c = f->client;
     c->use = CONN_DISMISSED;
-    if (f->asked) {
+    if (c->zookeeper) { /* Only the end of its connection makes such a client move. */
+        conn_end_packets(c, clock_boottime_ms());
+    } else if (f->asked) {
         conns_notify(c->all, c->number, &(struct wire_notification){.notice = WIRE_CLIENT_LEAVE});
     }
 }

@@ -18,7 +18,8 @@
  *     #refused ERROR TEXT  the master closes the link
  *     #identified          once, as soon as the client has a principal; no control line follows
  *
- * Only whole lines are copied, so that the follower can put lines of its own between them.
+ * Only whole lines are copied, so that the follower can put lines of its own between them.  It
+ * adds nothing to a ZooKeeper client's bytes, so those are copied as they come.
  *
  * Closing a connection never closes its partner at once, because that may be in the same batch of
  * system calls.  conns_forward() does it later in the turn.
@@ -47,6 +48,7 @@ struct conn_forward {
     char detail[WIRE_DETAIL_MAX];
     /* At the master: */
     paxos_id via;
+    char address[ADDRESS_MAX];  /* The client's. */
     struct tls_stream *vouched; /* The client's certificate; NULL: none. */
 };
 

@@ -27,6 +27,14 @@ static void use_share(struct conn *c, uint32_t requests)
     c->all->taken += requests;
 }
 
+void conn_count_request(struct conn *c, uint64_t now_ms, size_t bytes)
+{
+    use_share(c, 1 + (uint32_t)(bytes / CONN_UNIT));
+    if (c->marked && (--c->mark_left == 0 || now_ms >= c->all->mark_ms + CONN_MARK_MS)) {
+        conn_unmark(c);
+    }
+}
+
 /* Returns the number of patient requests on a connection at which this one is refused.  0: it
  * isn't patient (see conn.h). */
 static uint32_t patient_limit_of(const struct wire_request *request)
@@ -131,6 +139,9 @@ static size_t handle_lines(struct conn *c, uint64_t now_ms, const char *data, si
         const struct wire_text input = {.data = data, .size = size};
         return conn_may_relay(c) ? conn_relay(c, now_ms, input, scanned) : 0;
     }
+    if (c->zookeeper) {
+        return conn_handle_packets(c, now_ms, data, size);
+    }
     while (c->state == CONN_OPEN && conn_takes_requests(c) && conn_has_share(c)) {
         const size_t from = at > scanned ? at : scanned;
         const char *newline = size > from ? memchr(data + from, '\n', size - from) : NULL;
@@ -142,10 +153,7 @@ static size_t handle_lines(struct conn *c, uint64_t now_ms, const char *data, si
         if (newline == NULL) {
             break;
         }
-        use_share(c, 1 + (uint32_t)(line / CONN_UNIT));
-        if (c->marked && (--c->mark_left == 0 || now_ms >= c->all->mark_ms + CONN_MARK_MS)) {
-            conn_unmark(c);
-        }
+        conn_count_request(c, now_ms, line);
         if (!handle_line(c, now_ms, (struct wire_text){.data = data + at, .size = line})) {
             break;
         }
@@ -204,7 +212,7 @@ void conn_buffer_rest(struct conn *c, uint64_t now_ms, const char *rest, size_t 
 
 void conn_handle_input(struct conn *c, uint64_t now_ms, const char *data, size_t size)
 {
-    if (data[0] == TLS_FIRST_BYTE && c->tls == NULL && !conn_is_link(c)) {
+    if (data[0] == TLS_FIRST_BYTE && c->tls == NULL && !conn_is_link(c) && !c->zookeeper) {
         conn_refuse_all(c, now_ms, WIRE_INVALID_REQUEST, "this port has no TLS");
         return;
     }

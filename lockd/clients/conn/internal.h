@@ -5,6 +5,7 @@
  *     conn.c    opening, closing, deadlines
  *     read.c    reading from sockets
  *     input.c   parsing lines
+ *     packets.c the same for ZooKeeper's packets
  *     window.c  how many requests may be outstanding
  *     output.c  sending
  *     print.c   printing replies and notifications
@@ -107,6 +108,8 @@ struct conn {
     uint64_t due_us;    /* The deadline of window.c; 0: there is none. */
     bool overdue;       /* It is read although its window is full... */
     bool deep;          /* ...and although many large replies are expected. */
+    bool zookeeper;     /* It carries ZooKeeper's packets, which `tags` only counts. */
+    uint32_t packets;   /* How many of them it has taken. */
     bool used_session;  /* Has carried a session's requests or watches. */
     bool stranger;      /* Has no principal yet, so it stays in conns.without_request. */
     bool slow;          /* Has much unread output, as reported to handler.slow. */
@@ -235,6 +238,9 @@ void conn_refuse_all(struct conn *c, uint64_t now_ms, enum wire_error error,
 /* Adds whole lines to the output.  Never closes the connection at once.  `lines` NULL: there was no
  * memory for them. */
 void conn_append(struct conn *c, const char *lines, size_t size);
+
+/* Adds output of any size, and may close the connection. */
+void conn_add_output(struct conn *c, struct bytes bytes);
 void conns_send(struct conns *all); /* Sends the output of all connections. */
 void conn_on_writable(struct ev_loop *loop, ev_io *io, int events);
 void conn_drop_output(struct conn *c);
@@ -291,6 +297,9 @@ void conn_on_drained(struct conn *c);
 /* False: this turn has taken enough requests of the connection. */
 bool conn_has_share(const struct conn *c);
 
+/* Counts a request of this size towards the connection's share, and for heard.c. */
+void conn_count_request(struct conn *c, uint64_t now_ms, size_t bytes);
+
 /* Takes requests from received bytes.  If the connection has buffered input, `data` must be
  * that whole buffer. */
 void conn_handle_input(struct conn *c, uint64_t now_ms, const char *data, size_t size);
@@ -303,6 +312,14 @@ bool conn_reserve_input(struct conn *c, size_t capacity); /* False: the connecti
 
 /* Continues with the input that was buffered when the connection was held. */
 void conn_handle_held(struct conn *c, uint64_t now_ms);
+
+/* packets.c */
+
+/* Takes the whole packets of `data`, and returns the number of bytes that it has handled. */
+size_t conn_handle_packets(struct conn *c, uint64_t now_ms, const char *data, size_t size);
+
+/* Answers no more requests, sends what is left, and then closes the connection. */
+void conn_end_packets(struct conn *c, uint64_t now_ms);
 
 /* heard.c */
 

@@ -117,6 +117,7 @@ void conn_link_dial(struct conn_forward *f, uint64_t now_ms)
     link->port = CONN_PORT_PEERS;
     link->state = CONN_DIALING;
     link->use = CONN_RELAYS;
+    link->zookeeper = f->client->zookeeper;
     link->tls_context = all->master.tls != NULL ? tls_context_share(all->master.tls) : NULL;
     atomic_fetch_add(&all->links, 1);
     ev_io_start(all->loop, &link->writer);
@@ -168,6 +169,7 @@ void conn_link_send_origin(struct conn *link)
         .tls = c->tls != NULL,
         .local = is_local(c),
         .forwards = !is_local(c) && all->config->listeners[c->port].forward,
+        .zookeeper = c->zookeeper,
         .address = "local",
         .has_credential = c->credential != NULL,
         .certificates = bytes_of(certificates, size),
@@ -272,13 +274,16 @@ size_t conn_relay(struct conn *c, uint64_t now_ms, struct wire_text input, size_
     struct conn *to = partner_of(c);
     const char *last =
         input.size > scanned ? memrchr(input.data + scanned, '\n', input.size - scanned) : NULL;
-    const size_t whole = last == NULL ? 0 : (size_t)(last - input.data) + 1;
+    size_t whole = last == NULL ? 0 : (size_t)(last - input.data) + 1;
     size_t at = 0;
     while (conn_is_link(c) && at < whole && c->state == CONN_OPEN && !c->forward->identified) {
         const size_t size = (size_t)((const char *)memchr(input.data + at, '\n', whole - at) -
                                      (input.data + at)) + 1;
         take_early_line(c, (struct wire_text){.data = input.data + at, .size = size});
         at += size;
+    }
+    if (c->state == CONN_OPEN && c->zookeeper && (!conn_is_link(c) || c->forward->identified)) {
+        whole = input.size;
     }
     if (c->state == CONN_OPEN && at < whole) {
         conn_append(to, input.data + at, whole - at);

@@ -366,6 +366,17 @@ static void on_printed(struct conn *c, size_t capacity)
     }
 }
 
+/* One reply may exceed output_max_bytes, because the protocol has no pages. */
+void conn_add_output(struct conn *c, struct bytes bytes)
+{
+    if (conn_unsent(c) > c->all->config->output_max_bytes) {
+        conn_kill(c, "too much unread output");
+    } else if (bytes.size > 0) {
+        conn_append(c, (const char *)bytes.data, bytes.size);
+        update_slow(c);
+    }
+}
+
 static void report_refusal(const struct conn *c, enum operation method, enum wire_error error)
 {
     const struct conns_handler *handler = &c->all->handler;
@@ -400,6 +411,10 @@ void conn_refuse_overdue(struct conn *c, const struct wire_request *request)
 
 void conn_refuse_all(struct conn *c, uint64_t now_ms, enum wire_error error, const char *detail)
 {
+    if (c->zookeeper) { /* That protocol has no place for a reason. */
+        conn_end_packets(c, now_ms);
+        return;
+    }
     struct wire_refusal refusal = {.error = error, .id = "null"};
     snprintf(refusal.detail, sizeof refusal.detail, "%s", detail);
     conn_refuse(c, &refusal);

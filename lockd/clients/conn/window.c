@@ -103,6 +103,9 @@ static bool has_deep_input(const struct conn *c)
  * if much input waits, because a refusal can change the order of a session's commands. */
 void conn_check_deadline(struct conn *c, uint64_t now_ms)
 {
+    if (c->zookeeper) {
+        return; /* Its requests can't be refused, and a ping is answered only after them anyway. */
+    }
     if (conn_unsent(c) >= CONN_OUTPUT_PAUSE || (!is_full(c) && c->tags.command_bytes == 0)) {
         return; /* The client doesn't read, or waits only for large reads. */
     }

@@ -258,6 +258,7 @@ static bool admit_due_command(struct service *s, const struct lease_command *com
 static bool concerns_caches(const struct service *s, const struct lease_command *command)
 {
     return s->caches->active && command->type != LEASE_CMD_TWOPHASE_STEP &&
+           command->type != LEASE_CMD_ZNODE &&
            (command->type != LEASE_CMD_GROUP || order_concerns_caches(command->order));
 }
 

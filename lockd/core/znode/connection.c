@@ -1,0 +1,254 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * connection.c -- the connections of ZooKeeper's clients: their queues and their output.
+ *
+ * Replies and events share one buffer for each connection.  Each is appended at the moment at which
+ * it is decided, so the client receives them in the order of the state's changes.
+ */
+#include "lockd/core/txn.h"
+#include "lockd/core/znode/internal.h"
+
+#include "paxos/base/min_max.h"
+#include "paxos/base/pure.h"
+
+enum { OUTPUT_FIRST = 512 };
+
+/* ---------------------------------------------------------------- lifetime */
+
+static uint64_t hash_of_connection(const void *s, const struct hash_link *link)
+{
+    return table_hash_pair(s, HASH_ELEMENT(link, const struct zk_connection, by_client)->client, 0);
+}
+
+static bool is_of_client(const struct hash_link *link, const void *client)
+{
+    return HASH_ELEMENT(link, const struct zk_connection, by_client)->client ==
+           *(const uint64_t *)client;
+}
+
+struct zk_connection *zk_connection_new(struct service *s, uint64_t client)
+{
+    struct zk_connection *c = module_new(s, sizeof *c);
+    c->client = c->output.client = client;
+    list_init(&c->ready_at);
+    list_init(&c->round_at);
+    list_init(&c->output_at);
+    list_init(&c->watches);
+    list_push_back(&s->zookeeper->all, &c->all_at);
+    table_insert(s, &s->zookeeper->connections, &c->by_client, hash_of_connection);
+    return c;
+}
+
+struct zk_connection *zk_connection_find(const struct service *s, uint64_t client)
+{
+    struct hash_link *link = hash_table_find(&s->zookeeper->connections,
+                                             table_hash_pair(s, client, 0), is_of_client, &client);
+    return link == NULL ? NULL : HASH_ELEMENT(link, struct zk_connection, by_client);
+}
+
+static void mark_output(struct service *s, struct zk_connection *c)
+{
+    if (!list_linked(&c->output_at)) {
+        list_push_back(&s->zookeeper->with_output, &c->output_at);
+    }
+}
+
+void zk_close(struct service *s, struct zk_connection *c, const char *reason)
+{
+    if (c->state != ZK_CLOSED) {
+        c->state = ZK_CLOSED;
+        c->output.closed = reason;
+        list_remove(&c->ready_at);
+        zk_session_leave(s, c);
+        mark_output(s, c);
+    }
+}
+
+void zk_refuse(struct service *s, struct zk_connection *c, const char *reason)
+{
+    c->output.is_notable = c->output.is_notable || c->state != ZK_CLOSED;
+    zk_close(s, c, reason);
+}
+
+void zk_connection_free(struct service *s, struct zk_connection *c)
+{
+    assert(c->state == ZK_CLOSED);
+    while (c->first != NULL) {
+        zk_dequeue(s, c);
+    }
+    zk_watches_remove(s, c);
+    s->zookeeper->buffered -= c->output.capacity;
+    table_free(s, (void *)c->output.packets.data, c->output.capacity, 1);
+    table_free(s, c->identities, c->identities_size, 1);
+    list_remove(&c->output_at);
+    list_remove(&c->all_at);
+    table_remove(s, &s->zookeeper->connections, &c->by_client, hash_of_connection);
+    module_free(s, c, sizeof *c);
+}
+
+void zk_make_ready(struct service *s, struct zk_connection *c)
+{
+    if (c->state == ZK_SERVING && c->waiting != NULL && !list_linked(&c->ready_at)) {
+        list_push_back(&s->zookeeper->ready, &c->ready_at);
+    }
+}
+
+/* All connections together may buffer as much as the queue of commands. */
+static void close_if_too_large(struct service *s, struct zk_connection *c)
+{
+    if (s->zookeeper->buffered > s->config.queue_bytes_max &&
+        c->queued_bytes + c->output.packets.size > ZK_OUTPUT_PAUSE) {
+        zk_refuse(s, c, "the buffers of all ZooKeeper clients are full (queue_max_bytes)");
+    }
+}
+
+/* -------------------------------------------------------------- identities */
+
+static bool has_identity(const struct zk_connection *c, struct zk_id id)
+{
+    for (struct reader r = reader_over(zk_identities(c)); read_left(&r) > 0;) {
+        const struct zk_id own = zk_read_id(&r);
+        if (bytes_equal(own.scheme, id.scheme) && bytes_equal(own.id, id.id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool zk_add_identities(struct service *s, struct zk_connection *c, struct bytes identities)
+{
+    for (struct reader r = reader_over(identities); read_left(&r) > 0;) {
+        const size_t start = r.at;
+        if (has_identity(c, zk_read_id(&r))) {
+            continue;
+        }
+        const size_t size = c->identities_size + (r.at - start);
+        if (r.failed || size > ZNODE_IDENTITIES_BYTES ||
+            c->identities_count == ZNODE_IDENTITIES_MAX) {
+            return false;
+        }
+        struct writer w = writer_over(table_new(s, size, 1), size);
+        write_raw(&w, c->identities, c->identities_size);
+        write_raw(&w, identities.data + start, r.at - start);
+        table_free(s, c->identities, c->identities_size, 1);
+        c->identities = w.data;
+        c->identities_size = (uint32_t)size;
+        c->identities_count++;
+    }
+    return true;
+}
+
+/* ------------------------------------------------------------------- queue */
+
+struct zk_queued *zk_enqueue(struct service *s, struct zk_connection *c,
+                             const struct zookeeper_request *request, bool stores)
+{
+    const size_t stored = stores ? request->packet.size + request->proven.size : 0;
+    struct zk_queued *q = table_new(s, 1, sizeof *q + stored);
+    *q = (struct zk_queued){
+        .tag = request->tag,
+        .not_before_ms = request->not_before_ms,
+        .size = (uint32_t)request->packet.size,
+        .proven_size = request->proven.data == NULL ? UINT32_MAX : (uint32_t)request->proven.size,
+        .stored = (uint32_t)stored,
+    };
+    if (stores) {
+        struct writer w = writer_over(q->bytes, stored);
+        write_raw(&w, request->packet.data, request->packet.size);
+        write_raw(&w, request->proven.data, request->proven.size);
+    }
+    *(c->first == NULL ? &c->first : &c->last->next) = q;
+    c->last = q;
+    c->queued_bytes += stored;
+    s->zookeeper->buffered += stored;
+    s->zookeeper->outstanding++;
+    close_if_too_large(s, c);
+    return q;
+}
+
+void zk_dequeue(struct service *s, struct zk_connection *c)
+{
+    struct zk_queued *q = c->first;
+    c->first = q->next;
+    c->waiting = c->waiting == q ? q->next : c->waiting;
+    c->queued_bytes -= q->stored;
+    s->zookeeper->buffered -= q->stored;
+    s->zookeeper->outstanding--;
+    table_free(s, q, 1, sizeof *q + q->stored);
+}
+
+/* ------------------------------------------------------------------ output */
+
+struct writer zk_packet_begin(struct service *s, struct zk_connection *c, size_t room)
+{
+    struct zookeeper_send *out = &c->output;
+    const size_t start = out->packets.size + ZK_LENGTH_SIZE;
+    s->zookeeper->buffered -= out->capacity;
+    uint8_t *data = table_grow(s, (void *)out->packets.data, out->packets.size, &out->capacity,
+                               max_of(start + room, OUTPUT_FIRST), 1);
+    s->zookeeper->buffered += out->capacity;
+    out->packets.data = data;
+    return writer_over(data + start, out->capacity - start);
+}
+
+void zk_packet_end(struct service *s, struct zk_connection *c, const struct writer *w)
+{
+    struct writer length = writer_over(w->data - ZK_LENGTH_SIZE, ZK_LENGTH_SIZE);
+    assert(!w->failed);
+    if (c->state == ZK_CLOSED) {
+        return; /* An event or a watch may be missing before this packet. */
+    }
+    write_u32(&length, (uint32_t)w->size);
+    c->output.packets.size += ZK_LENGTH_SIZE + w->size;
+    s->zookeeper->turn_bytes += ZK_LENGTH_SIZE + w->size;
+    mark_output(s, c);
+    close_if_too_large(s, c);
+}
+
+void zk_reply_end(struct service *s, struct zk_connection *c, const struct writer *w,
+                  struct zookeeper_answer answer, size_t request_size)
+{
+    struct zookeeper *z = s->zookeeper;
+    answer.client = c->client;
+    answer.session = c->session == NULL ? 0 : c->session->id;
+    answer.size = (uint32_t)w->size;
+    if (s->config.zookeeper_replies && zk_is(answer.type, ZK_WRITES)) {
+        answer.reply = keep_copy(s, bytes_of(w->data, w->size));
+    }
+    z->answers = table_grow(s, z->answers, z->output.answers_count, &z->answers_capacity,
+                            (size_t)z->output.answers_count + 1, sizeof *z->answers);
+    z->answers[z->output.answers_count++] = answer;
+    c->output.answered++;
+    c->output.answered_bytes += (uint32_t)request_size;
+    zk_packet_end(s, c, w);
+}
+
+static void move_output(struct service *s, struct zk_connection *c)
+{
+    struct zookeeper *z = s->zookeeper;
+    z->sends = table_grow(s, z->sends, z->output.sends_count, &z->sends_capacity,
+                          (size_t)z->output.sends_count + 1, sizeof *z->sends);
+    z->sends[z->output.sends_count++] = c->output;
+    z->buffered -= c->output.capacity;
+    c->output = (struct zookeeper_send){.client = c->client};
+}
+
+/* The replies of a closed connection prove nothing, because its client sees the end next. */
+void zk_send_output(struct service *s)
+{
+    LIST_FOR_EACH(c, &s->zookeeper->with_output, struct zk_connection, output_at) {
+        if (c->state == ZK_CLOSED) {
+            move_output(s, c);
+            zk_connection_free(s, c);
+        } else if (c->output.answered == 0 || zk_may_reply(s, c)) {
+            const bool was_paused = c->output.packets.size >= ZK_OUTPUT_PAUSE;
+            move_output(s, c);
+            list_remove(&c->output_at);
+            if (was_paused) {
+                zk_make_ready(s, c);
+            }
+        } else if (!list_linked(&c->round_at)) {
+            zk_request_round(s, c);
+        }
+    }
+}

@@ -1,0 +1,197 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * internal.h -- the master's state for ZooKeeper's clients.  All of it ends with the mastership.
+ *
+ *     connection.c  connections, and their output
+ *     session.c     handshakes, leases, and the end of sessions
+ *     serve.c       the requests of a connection, in their order
+ *     watches.c     watches and events
+ *     turn.c        the hooks of a turn, and the sweep
+ */
+#ifndef LOCKD_CORE_ZNODE_INTERNAL_H
+#define LOCKD_CORE_ZNODE_INTERNAL_H
+
+#include "lockd/core/znode/hooks.h"
+#include "lockd/core/znode/zookeeper.h"
+#include "paxos/base/list.h"
+
+enum {
+    ZK_OUTPUT_PAUSE = 256 * 1024,   /* Output at which a connection's requests wait. */
+    ZK_TURN_BYTES = 4 * 1024 * 1024, /* Output of a turn at which all requests wait. */
+};
+
+/* A request that waits, or whose command is on its way through the log. */
+struct zk_queued {
+    struct zk_queued *next;
+    uint64_t tag;
+    uint64_t not_before_ms;
+    uint32_t size;        /* Of the packet. */
+    uint32_t proven_size; /* UINT32_MAX: `proven.data` was NULL. */
+    uint32_t stored;      /* Bytes below; 0 for a write that never had to wait. */
+    uint8_t bytes[];      /* The packet, then `proven`. */
+};
+
+/* A session that has a connection, or commands in the log. */
+struct zk_session {
+    struct hash_link by_id;
+    uint64_t id;
+    struct zk_connection *connection; /* NULL: it has none. */
+    uint32_t commands;                /* Not applied yet, also those of earlier connections. */
+};
+
+enum zk_state {
+    ZK_OPENING,  /* Its new session is on its way through the log. */
+    ZK_RESUMING, /* It waits for a round, and for the commands of earlier connections. */
+    ZK_SERVING,
+    ZK_CLOSING, /* The end of its session is on its way through the log. */
+    ZK_CLOSED,  /* It is freed with the next output. */
+};
+
+struct zk_connection {
+    struct hash_link by_client;
+    struct list all_at;
+    struct list ready_at;  /* In zookeeper.ready or zookeeper.delayed, or in neither. */
+    struct list round_at;  /* In zookeeper.unasked or zookeeper.confirming, or in neither. */
+    struct list output_at; /* In zookeeper.with_output, or in no list. */
+    uint64_t client;
+    enum zk_state state;
+
+    /* NULL: the connection is closed, or its handshake named no session that it may have. */
+    struct zk_session *session;
+    uint8_t password[ZK_PASSWORD_SIZE];
+    uint32_t timeout_ms;
+    uint64_t hello_tag;
+    uint32_t hello_size;
+    bool has_read_only; /* See struct zk_connect. */
+    uint8_t *identities;
+    uint32_t identities_size, identities_count;
+
+    /* The queue: first the requests whose commands are in the log, then those from `waiting` on. */
+    struct zk_queued *first, *last, *waiting;
+    size_t queued_bytes;
+    uint64_t resume_ms; /* While it is in zookeeper.delayed. */
+    bool slow;          /* See service_slow(). */
+    bool is_syncing;    /* `waiting` is a ZK_SYNC for which a round was requested. */
+
+    uint64_t round, asked_ms; /* While it is in zookeeper.confirming. */
+    uint64_t confirmed_ms;    /* This replica was the master at this time or later. */
+    bool holds_lease;         /* The keeper doesn't expire the session. */
+
+    struct list watches;
+    uint64_t told; /* The number of the last event that it has got. */
+
+    struct zookeeper_send output; /* Owns its packets. */
+};
+
+struct zookeeper {
+    struct hash_table connections, sessions;
+    struct list all;
+    struct list ready;       /* Their next request may be possible now. */
+    struct list delayed;     /* Their next request waits for its time. */
+    struct list unasked;     /* They need a round, which the next turn requests. */
+    struct list confirming;  /* In the order of their rounds. */
+    struct list with_output; /* Or closed. */
+    uint64_t outstanding;
+    size_t buffered;   /* Bytes of all queues and outputs. */
+    size_t turn_bytes; /* Output since the last turn. */
+
+    struct hash_table watched, watches; /* By path; by connection and path. */
+    size_t watched_bytes;               /* Of the paths. */
+    uint64_t recursive_count;
+    uint64_t event_number;
+    struct znode_observer observer;
+
+    uint64_t sweep_ms; /* When the next sweep may be proposed; UINT64_MAX: one is in the log. */
+
+    struct zookeeper_output output;
+    struct zookeeper_send *sends;
+    struct zookeeper_answer *answers;
+    size_t sends_capacity, answers_capacity;
+};
+
+static inline struct bytes zk_identities(const struct zk_connection *c)
+{
+    return bytes_of(c->identities, c->identities_size);
+}
+
+/* ------------------------------------------------------------ connection.c */
+
+struct zk_connection *zk_connection_new(struct service *s, uint64_t client);
+struct zk_connection *zk_connection_find(const struct service *s, uint64_t client); /* Or NULL. */
+void zk_connection_free(struct service *s, struct zk_connection *c); /* It must be closed. */
+
+/* The connection gets the output that it has so far, and nothing more.  It stays valid until
+ * zk_send_output().  `reason` is a constant.  zk_refuse() also tells the operator. */
+void zk_close(struct service *s, struct zk_connection *c, const char *reason);
+void zk_refuse(struct service *s, struct zk_connection *c, const char *reason);
+
+/* Adds those that are new.  False: the connection would have too many. */
+bool zk_add_identities(struct service *s, struct zk_connection *c, struct bytes identities);
+
+/* Makes this turn or the next one look at the connection's requests. */
+void zk_make_ready(struct service *s, struct zk_connection *c);
+
+/* To add a packet to the output, write it with the writer of zk_packet_begin(), which has at least
+ * `room` bytes, and call zk_packet_end().  That may close the connection. */
+struct writer zk_packet_begin(struct service *s, struct zk_connection *c, size_t room);
+void zk_packet_end(struct service *s, struct zk_connection *c, const struct writer *w);
+
+/* Ends the packet as the reply to a request of `request_size` bytes.  Of `answer`, the caller sets
+ * the tag, the type and the error. */
+void zk_reply_end(struct service *s, struct zk_connection *c, const struct writer *w,
+                  struct zookeeper_answer answer, size_t request_size);
+
+/* Appends a request to the queue.  Without `stores`, it keeps no bytes.  May close the
+ * connection. */
+struct zk_queued *zk_enqueue(struct service *s, struct zk_connection *c,
+                             const struct zookeeper_request *request, bool stores);
+void zk_dequeue(struct service *s, struct zk_connection *c); /* Frees the first request. */
+
+/* Moves the output that may leave to zookeeper.output, and frees the closed connections. */
+void zk_send_output(struct service *s);
+
+/* --------------------------------------------------------------- session.c */
+
+/* Call it for each request that arrives. */
+void zk_renew_if_due(struct service *s, struct zk_connection *c);
+
+/* May the client take a reply that is sent now as proof that its session lives? */
+bool zk_may_reply(const struct service *s, const struct zk_connection *c);
+
+/* Requests a round that begins after this call.  Its confirmation renews the session. */
+void zk_request_round(struct service *s, struct zk_connection *c);
+void zk_ask_rounds(struct service *s);
+void zk_confirm_rounds(struct service *s, uint64_t confirmed);
+
+/* Queues a command for the connection's session.  False: there is no room now. */
+bool zk_queue_command(struct service *s, struct zk_connection *c, struct lease_command *command);
+
+void zk_session_applied(struct service *s, const struct lease_command *command,
+                        const struct lease_result *result);
+void zk_session_leave(struct service *s, struct zk_connection *c); /* For zk_close(). */
+void zk_sessions_drop(struct service *s); /* Call it when no connection has a session. */
+
+/* ----------------------------------------------------------------- serve.c */
+
+/* Serves the connections that are ready, as far as the turn has room. */
+void zk_serve_ready(struct service *s);
+
+/* Answers the first request of the queue, whose command was applied. */
+void zk_answer_command(struct service *s, struct zk_connection *c,
+                       const struct lease_command *command, const struct lease_result *result);
+
+/* --------------------------------------------------------------- watches.c */
+
+/* Sets the watch that a read with this result asks for, if any.  May close the connection. */
+void zk_watch_read(struct service *s, struct zk_connection *c, const struct zk_request *request,
+                   enum zk_error error);
+
+/* Executes a request that only concerns watches.  May add events, or close the connection. */
+enum zk_error zk_watch_request(struct service *s, struct zk_connection *c,
+                               const struct zk_request *request);
+void zk_watches_remove(struct service *s, struct zk_connection *c);
+
+/* The function of zookeeper.observer; `service` is its context. */
+void zk_on_change(void *service, const struct znode_change *change);
+
+#endif

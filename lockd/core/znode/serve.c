@@ -1,0 +1,264 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * serve.c -- executes the requests of a connection in their order.
+ *
+ * Consecutive writes go through the log together.  Any other request waits until the writes before
+ * it are applied, and holds back all requests after it.  A write is never refused for load: it
+ * waits, and so does the connection.
+ */
+#include "lockd/core/znode/internal.h"
+
+#include "paxos/base/min_max.h"
+#include "paxos/base/pure.h"
+
+enum {
+    RETRY_MS = 5,     /* While the queue of commands is full. */
+    READ_ROOM = 256,  /* The room for the first attempt to write a reply. */
+    READ_GROWTH = 4,  /* The factor between attempts. */
+};
+
+enum progress { WAITS, QUEUED, ANSWERED };
+
+static void delay(struct service *s, struct zk_connection *c, uint64_t until_ms)
+{
+    c->resume_ms = until_ms;
+    list_remove(&c->ready_at);
+    list_push_back(&s->zookeeper->delayed, &c->ready_at);
+}
+
+static struct writer begin_reply(struct service *s, struct zk_connection *c, int32_t xid,
+                                 enum zk_error error, size_t room)
+{
+    struct writer w = zk_packet_begin(s, c, ZK_REPLY_HEAD + room);
+    zk_write_head(&w, xid, znode_counts(s->state).zxid, error);
+    return w;
+}
+
+/* ------------------------------------------------------------------ writes */
+
+/* Which shortages forbid the operation?  Locks keep working until a shortage is critical. */
+static unsigned forbidden_by(const struct zk_request *q)
+{
+    const bool is_ephemeral = q->number == ZK_EPHEMERAL || q->number == ZK_EPHEMERAL_SEQUENTIAL;
+    if (zk_is(q->type, ZK_CREATES) && is_ephemeral && q->data.size <= LEASE_EVENT_CONTENT_MAX) {
+        return PAXOS_DISK_CRITICAL | PAXOS_MEMORY_CRITICAL;
+    }
+    return zk_is(q->type, ZK_CREATES) || q->type == ZK_SET_DATA || q->type == ZK_SET_ACL
+               ? PAXOS_DISK_LOW | PAXOS_MEMORY_LOW
+               : 0;
+}
+
+static bool lacks_space(const struct service *s, const struct zk_request *q)
+{
+    unsigned shortages = forbidden_by(q);
+    struct reader r = reader_over(q->rest);
+    struct zk_request operation;
+    while (s->cell_shortages != 0 && q->type == ZK_MULTI && zk_next_operation(&r, &operation)) {
+        shortages |= forbidden_by(&operation);
+    }
+    return (s->cell_shortages & shortages) != 0;
+}
+
+static enum progress queue_command(struct service *s, struct zk_connection *c,
+                                   struct lease_command *command)
+{
+    if (!zk_queue_command(s, c, command)) {
+        delay(s, c, s->now_ms + RETRY_MS);
+        return WAITS;
+    }
+    c->state = command->type == LEASE_CMD_SESSION_CLOSE ? ZK_CLOSING : c->state;
+    return QUEUED;
+}
+
+void zk_answer_command(struct service *s, struct zk_connection *c,
+                       const struct lease_command *command, const struct lease_result *result)
+{
+    const struct zk_queued *first = c->first;
+    const bool closes = command->type == LEASE_CMD_SESSION_CLOSE;
+    struct reader request =
+        reader_over(closes ? bytes_of(first->bytes, first->size) : command->packet);
+    const int32_t xid = (int32_t)read_u32(&request);
+    struct zookeeper_answer answer = {.tag = first->tag, .type = (int32_t)read_u32(&request)};
+    struct writer w;
+    if (closes) {
+        w = begin_reply(s, c, xid, ZK_OK, /* room= */ 0);
+    } else {
+        struct reader reply = reader_over(result->znode_reply);
+        (void)read_raw(&reply, ZK_REPLY_HEAD - sizeof(int32_t));
+        answer.error = (enum zk_error)(int32_t)read_u32(&reply);
+        w = zk_packet_begin(s, c, reply.size);
+        write_raw(&w, reply.data, reply.size);
+    }
+    zk_reply_end(s, c, &w, answer, first->size);
+    zk_dequeue(s, c);
+    if (closes) {
+        zk_close(s, c, "the client has closed its session");
+    } else if (c->first == c->waiting) {
+        zk_make_ready(s, c);
+    }
+}
+
+/* ---------------------------------------------------------- other requests */
+
+/* Returns the writer of the whole reply. */
+static struct writer read_into_reply(struct service *s, struct zk_connection *c,
+                                     const struct zk_request *q, enum zk_error *ret_error)
+{
+    *ret_error = ZK_MALFORMED;
+    for (size_t room = READ_ROOM, tried = 0; tried < ZOOKEEPER_REPLY_MAX;) {
+        struct writer w = begin_reply(s, c, q->xid, ZK_OK, room);
+        w.capacity = min_of(w.capacity, ZOOKEEPER_REPLY_MAX);
+        const enum zk_error error = znode_read(s->state, c->session->id, zk_identities(c), q, &w);
+        if (!w.failed) {
+            *ret_error = error;
+            return error == ZK_OK ? w : begin_reply(s, c, q->xid, error, /* room= */ 0);
+        }
+        tried = w.capacity;
+        room = min_of(READ_GROWTH * tried, ZOOKEEPER_REPLY_MAX);
+    }
+    return begin_reply(s, c, q->xid, *ret_error, /* room= */ 0);
+}
+
+/* For the requests whose replies have no results from the tree. */
+static enum zk_error execute_other(struct service *s, struct zk_connection *c,
+                                   const struct zk_request *q, struct bytes proven)
+{
+    switch (q->type) {
+    case ZK_AUTH:
+        return proven.data != NULL && zk_add_identities(s, c, proven) ? ZK_OK : ZK_AUTH_FAILED;
+    case ZK_SASL:
+        return ZK_AUTH_FAILED;
+    case ZK_RECONFIG:
+        return ZK_RECONFIG_DISABLED;
+    default:
+        return zk_watch_request(s, c, q);
+    }
+}
+
+/* `error` is ZK_OK unless the request is refused without being executed. */
+static void answer(struct service *s, struct zk_connection *c,
+                   const struct zookeeper_request *request, const struct zk_request *q,
+                   enum zk_error error)
+{
+    struct writer w;
+    if (error == ZK_OK && zk_is(q->type, ZK_READS)) {
+        w = read_into_reply(s, c, q, &error);
+        zk_watch_read(s, c, q, error);
+    } else {
+        error = error == ZK_OK ? execute_other(s, c, q, request->proven) : error;
+        w = begin_reply(s, c, q->xid, error, sizeof(int32_t));
+        if (q->type == ZK_ADD_WATCH && error == ZK_OK) {
+            write_u32(&w, ZK_OK);
+        }
+    }
+    const struct zookeeper_answer answered = {.tag = request->tag, .type = q->type, .error = error};
+    zk_reply_end(s, c, &w, answered, request->packet.size);
+    if (error == ZK_AUTH_FAILED) {
+        zk_close(s, c, "its authentication has failed");
+    } else if (error == ZK_UNIMPLEMENTED) {
+        zk_close(s, c, "it has sent a request of an unknown type");
+    }
+}
+
+/* ------------------------------------------------------------------- order */
+
+/* A sync makes the following reads linearizable, so it needs a round that began after it came. */
+static bool is_synced(struct service *s, struct zk_connection *c)
+{
+    if (!c->is_syncing) {
+        zk_request_round(s, c);
+    }
+    c->is_syncing = list_linked(&c->round_at);
+    return !c->is_syncing;
+}
+
+static bool has_room_for_output(struct service *s, struct zk_connection *c)
+{
+    if (s->zookeeper->turn_bytes >= ZK_TURN_BYTES) {
+        delay(s, c, s->now_ms);
+        return false;
+    }
+    return !c->slow && c->output.packets.size < ZK_OUTPUT_PAUSE;
+}
+
+/* Call it when no earlier request of the connection waits. */
+static enum progress serve(struct service *s, struct zk_connection *c,
+                           const struct zookeeper_request *request)
+{
+    struct zk_request q;
+    if (c->state != ZK_SERVING || s->closing) {
+        return WAITS;
+    }
+    if (request->not_before_ms > s->now_ms) {
+        delay(s, c, request->not_before_ms);
+        return WAITS;
+    }
+    enum zk_error error = zk_request_decode(request->packet, &q);
+    if (error == ZK_OK && zk_is(q.type, ZK_WRITES)) {
+        if (!lacks_space(s, &q)) {
+            return queue_command(s, c,
+                                 &(struct lease_command){.type = LEASE_CMD_ZNODE,
+                                                         .packet = request->packet,
+                                                         .identities = zk_identities(c)});
+        }
+        error = ZK_SYSTEM_ERROR;
+    }
+    if (c->session->commands > 0 || !has_room_for_output(s, c) ||
+        (q.type == ZK_SYNC && !is_synced(s, c))) {
+        return WAITS;
+    }
+    if (q.type == ZK_CLOSE_SESSION) {
+        return queue_command(s, c,
+                             &(struct lease_command){.type = LEASE_CMD_SESSION_CLOSE, .request = 1});
+    }
+    answer(s, c, request, &q, error);
+    return ANSWERED;
+}
+
+void zookeeper_request(struct service *s, uint64_t now_ms, const struct zookeeper_request *request)
+{
+    service_set_time(s, now_ms);
+    struct zk_connection *c = zk_connection_find(s, request->client);
+    if (c == NULL || c->state == ZK_CLOSED) {
+        return;
+    }
+    zk_renew_if_due(s, c);
+    const enum progress progress = c->waiting == NULL ? serve(s, c, request) : WAITS;
+    if (progress != ANSWERED) {
+        struct zk_queued *queued =
+            zk_enqueue(s, c, request, /* stores= */ progress == WAITS || c->state == ZK_CLOSING);
+        c->waiting = c->waiting == NULL && progress == WAITS ? queued : c->waiting;
+    }
+}
+
+static void serve_queue(struct service *s, struct zk_connection *c)
+{
+    enum progress progress = ANSWERED;
+    while (c->waiting != NULL && progress != WAITS) {
+        const struct zk_queued *q = c->waiting;
+        const struct zookeeper_request request = {
+            .tag = q->tag,
+            .packet = bytes_of(q->bytes, q->size),
+            .proven = q->proven_size == UINT32_MAX ? bytes_of(NULL, 0)
+                                                   : bytes_of(q->bytes + q->size, q->proven_size),
+            .not_before_ms = q->not_before_ms,
+        };
+        progress = serve(s, c, &request);
+        if (progress == QUEUED) {
+            c->waiting = q->next;
+        } else if (progress == ANSWERED) {
+            zk_dequeue(s, c);
+        }
+    }
+}
+
+void zk_serve_ready(struct service *s)
+{
+    struct zookeeper *z = s->zookeeper;
+    struct zk_connection *c;
+    while (z->turn_bytes < ZK_TURN_BYTES &&
+           (c = LIST_FRONT(&z->ready, struct zk_connection, ready_at)) != NULL) {
+        list_remove(&c->ready_at);
+        serve_queue(s, c);
+    }
+}

@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * zookeeper.h -- serves ZooKeeper's clients at the master, without I/O.
+ *
+ *     zookeeper_connect(), zookeeper_request()  -->  service_turn()  -->  struct zookeeper_output
+ *
+ * Call these functions only if `zookeeper` of struct service_config is set.  service_slow() and
+ * service_disconnected() apply to these clients, too.  docs/internals/zookeeper.md has the six
+ * rules that keep their locks safe.
+ */
+#ifndef LOCKD_CORE_ZNODE_ZOOKEEPER_H
+#define LOCKD_CORE_ZNODE_ZOOKEEPER_H
+
+#include "lease/znode/znode.h"
+#include "lockd/core/service.h"
+
+enum {
+    ZOOKEEPER_TIMEOUT_MS_MIN = 4000, /* Of a session. */
+    ZOOKEEPER_TIMEOUT_MS_MAX = LEASE_SESSION_MS_MAX,
+    ZOOKEEPER_REPLY_MAX = 64 * 1024 * 1024, /* A larger reply becomes ZK_MALFORMED. */
+    ZOOKEEPER_SWEEP_MS = 1000, /* The interval between deletions of containers and TTL znodes. */
+};
+
+/* One packet of a client.  All bytes are borrowed for the call. */
+struct zookeeper_request {
+    uint64_t client;
+    uint64_t tag;        /* Returned in struct zookeeper_answer. */
+    struct bytes packet; /* Without its length. */
+    /* The encoded identities that the handshake or a ZK_AUTH proves.  A ZK_AUTH fails if `data` is
+     * NULL, so the core never looks at a password. */
+    struct bytes proven;
+    uint64_t not_before_ms; /* A rate limit delays the request until then. */
+};
+
+/* What the client gets if it requests a new session. */
+struct zookeeper_offer {
+    uint64_t session; /* Random, and not 0. */
+    uint8_t password[ZK_PASSWORD_SIZE];
+    struct bytes label; /* At most LEASE_LABEL_MAX bytes. */
+};
+
+/* Takes the first packet of a connection, and each later one. */
+void zookeeper_connect(struct service *s, uint64_t now_ms, const struct zookeeper_request *request,
+                       const struct zookeeper_offer *offer);
+void zookeeper_request(struct service *s, uint64_t now_ms, const struct zookeeper_request *request);
+
+/* Output for one connection. */
+struct zookeeper_send {
+    uint64_t client;
+    struct bytes packets; /* Whole replies and events, with their lengths. */
+    size_t capacity;      /* Only for the core. */
+    /* The number of requests that they answer, and the size of those. */
+    uint32_t answered;
+    uint32_t answered_bytes;
+    /* Not NULL: close the connection after these packets.  The reason is a constant.  The core
+     * ignores the client from now on. */
+    const char *closed;
+    bool is_notable; /* An operator should see the reason. */
+};
+
+/* A request whose result is decided, for metrics and the audit log. */
+struct zookeeper_answer {
+    uint64_t client;
+    uint64_t tag;
+    uint64_t session; /* 0: the client has none. */
+    int32_t type;
+    enum zk_error error;
+    uint32_t size;      /* Of the reply. */
+    struct bytes reply; /* Of a write, with `zookeeper_replies`; otherwise empty. */
+};
+
+struct zookeeper_output {
+    const struct zookeeper_send *sends;
+    const struct zookeeper_answer *answers;
+    uint32_t sends_count, answers_count;
+    uint32_t events; /* The number of events that this turn has caused. */
+};
+
+/* What this replica serves now. */
+struct zookeeper_counts {
+    uint64_t connections;
+    uint64_t outstanding; /* Requests without a result. */
+    uint64_t watches;     /* Pairs of a connection and a path. */
+    uint64_t watched_paths;
+};
+
+struct zookeeper_counts zookeeper_counts(const struct service *s);
+
+#endif

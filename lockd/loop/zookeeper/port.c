@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * port.c -- passes the packets of ZooKeeper's clients to the service, and its output to them.
+ */
+#include "lockd/loop/zookeeper/internal.h"
+
+#include "lockd/os/trace.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/random.h>
+
+/* ----------------------------------------------------------------- packets */
+
+static void take_word(struct loop *l, uint64_t client, const struct conn_packet *word)
+{
+    struct wire_buffer out = {.data = NULL};
+    zookeeper_answer_word(l, word, &out);
+    const struct conn_output output = {.bytes = bytes_of(out.data, out.failed ? 0 : out.size),
+                                       .closed = "its word is answered"};
+    clients_send_packets(l->clients, client, &output);
+    wire_buffer_free(&out);
+}
+
+/* Ids are positive, because some clients print them as signed numbers. */
+static bool make_offer(struct zookeeper_offer *offer)
+{
+    uint8_t random_bytes[sizeof offer->session + sizeof offer->password];
+    if (getrandom(random_bytes, sizeof random_bytes, /* flags= */ 0) != sizeof random_bytes) {
+        return false;
+    }
+    memcpy(&offer->session, random_bytes, sizeof offer->session);
+    memcpy(offer->password, random_bytes + sizeof offer->session, sizeof offer->password);
+    offer->session = offer->session >> 1 | 1;
+    return true;
+}
+
+static void take_hello(struct loop *l, uint64_t now_ms, struct zookeeper_request request,
+                       const struct conn_peer *peer)
+{
+    uint8_t proven[ZNODE_IDENTITIES_BYTES];
+    char label[LEASE_LABEL_MAX];
+    snprintf(label, sizeof label, "zookeeper client %.100s", peer->address);
+    struct zookeeper_offer offer = {.label = bytes_of(label, strlen(label))};
+    if (!make_offer(&offer)) {
+        clients_send_packets(l->clients, request.client,
+                             &(struct conn_output){.closed = "there are no random numbers"});
+        return;
+    }
+    request.proven = zookeeper_prove_peer(peer, proven);
+    zookeeper_connect(l->service, now_ms, &request, &offer);
+}
+
+static void take_request(struct loop *l, uint64_t now_ms, struct zookeeper_request request)
+{
+    uint8_t proven[ZNODE_IDENTITIES_BYTES];
+    struct zk_request decoded;
+    if (zk_request_decode(request.packet, &decoded) == ZK_OK && decoded.type == ZK_AUTH) {
+        request.proven = zookeeper_prove_auth(l->config, &decoded, proven);
+    }
+    zookeeper_request(l->service, now_ms, &request);
+}
+
+void loop_on_packet(void *context, uint64_t now_ms, uint64_t client,
+                    const struct conn_packet *packet)
+{
+    struct loop *l = context;
+    const struct zookeeper_request request = {
+        .client = client, .tag = meter_stamp(packet->number, l->now_us), .packet = packet->bytes};
+    switch (packet->kind) {
+    case CONN_WORD:
+        take_word(l, client, packet);
+        return;
+    case CONN_HELLO:
+        take_hello(l, now_ms, request, packet->peer);
+        return;
+    case CONN_REQUEST:
+        take_request(l, now_ms, request);
+        return;
+    }
+}
+
+/* ------------------------------------------------------------------ output */
+
+static void log_refusal(struct loop *l, uint64_t now_ms, const char *reason)
+{
+    const bool logged = recent_was_logged(&l->zookeeper_refusals, now_ms, "zookeeper", reason);
+    trace_event(logged ? TRACE_DEBUG : TRACE_WARN, "client.refused",
+                trace_text("principal", CONFIG_ZOOKEEPER_PRINCIPAL), trace_text("reason", reason));
+}
+
+void loop_send_packets(struct loop *l, uint64_t now_ms, const struct zookeeper_output *out)
+{
+    l->meter.events += out->events;
+    for (uint32_t i = 0; i < out->sends_count; i++) {
+        const struct zookeeper_send *send = &out->sends[i];
+        const struct conn_output output = {.bytes = send->packets,
+                                           .answered = send->answered,
+                                           .answered_bytes = send->answered_bytes,
+                                           .closed = send->closed};
+        if (send->is_notable) {
+            log_refusal(l, now_ms, send->closed);
+        }
+        clients_send_packets(l->clients, send->client, &output);
+    }
+}
