@@ -51,6 +51,7 @@ def read_report(path):
 
 def run_pytest(files, left_out, only, **environment):
     selection = [f"not {name}" for name in left_out] + ([only] if only else [])
+    environment["PYTEST_DISABLE_PLUGIN_AUTOLOAD"] = "1"
     subprocess.run([sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-v", "--tb=short",
                     "--maxfail=20", "--junitxml=report.xml", "-k", " and ".join(selection),
                     *files], env={**os.environ, **environment}, check=False)
