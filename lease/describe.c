@@ -77,6 +77,8 @@ static void describe_znode_row(struct line *line, struct record_key key, struct 
     if (key.kind == RECORD_ZNODES) {
         append(line, "znodes zxid %" PRIu64, read_u64(r));
         append(line, " numbers %" PRIu64, read_u64(r));
+        append(line, " import %016" PRIx64, read_u64(r));
+        append(line, "%s", read_u8(r) != 0 ? " unfinished" : "");
     } else if (key.kind != RECORD_ZNODE) {
         append(line, "znode %s %" PRIu64 " of %zu bytes",
                key.kind == RECORD_ZNODE_ACL ? "acl" : "piece", key.id, read_left(r));

@@ -43,7 +43,8 @@ enum lease_rc machine_session_open(struct lease_state *l, const struct lease_at 
     if (session_find(l, c->target.session) != NULL) {
         return LEASE_EXISTS;
     }
-    if (l->counts.sessions >= l->limits.sessions) {
+    if (l->counts.sessions >= l->limits.sessions ||
+        (bytes_equal(c->principal, ZNODE_PRINCIPAL) && znode_counts(l).is_importing)) {
         return LEASE_LIMIT;
     }
     session = session_new(l, c->label, c->principal);

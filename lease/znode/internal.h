@@ -93,9 +93,11 @@ struct znode_step {
 };
 
 struct znodes {
-    struct record record; /* Has `zxid` and `numbers`. */
+    struct record record; /* Has the next four members. */
     int64_t zxid;
     uint64_t numbers; /* The last one that a znode, an ACL or large data has got. */
+    uint64_t import;  /* The id of the last import; 0: there was none. */
+    bool is_importing; /* That import is unfinished, so no client gets a session. */
 
     struct znode *root;
     struct tree acls;       /* By list. */
@@ -231,6 +233,9 @@ bool znode_ip_valid(struct bytes range);
 bool znode_ip_matches(struct bytes range, struct bytes address);
 
 /* --------------------------------------------------------------- records.c */
+
+/* Is there a session of ZNODE_PRINCIPAL?  O(sessions). */
+bool znodes_have_sessions(const struct lease_state *l);
 
 /* A znode's row, decoded and not yet checked. */
 struct znode_row {

@@ -17,8 +17,11 @@ struct znode_counts znode_counts(const struct lease_state *l)
     if (z == NULL) {
         return (struct znode_counts){.zxid = 0};
     }
-    return (struct znode_counts){
-        .zxid = z->zxid, .znodes = z->count, .ephemerals = z->ephemerals_count, .bytes = z->bytes};
+    return (struct znode_counts){.zxid = z->zxid,
+                                 .znodes = z->count,
+                                 .ephemerals = z->ephemerals_count,
+                                 .bytes = z->bytes,
+                                 .is_importing = z->is_importing};
 }
 
 int64_t znode_due_ms(const struct lease_state *l)

@@ -49,8 +49,8 @@ static void encode_znode(const struct znode *node, struct writer *w, struct byte
     *ret_tail = bytes_of(node->data, node->data == NULL ? 0 : node->size);
 }
 
-/* After the version: RECORD_ZNODES has u64 zxid | u64 last number.  RECORD_ZNODE_ACL has the list.
- * RECORD_ZNODE_PIECE has u64 checksum | the data. */
+/* After the version: RECORD_ZNODES has u64 zxid | u64 last number | u64 import | u8 unfinished.
+ * RECORD_ZNODE_ACL has the list.  RECORD_ZNODE_PIECE has u64 checksum | the data. */
 void znode_record_encode(const struct record *record, struct writer *w, struct bytes *ret_tail)
 {
     write_u8(w, RECORD_VERSION);
@@ -59,6 +59,8 @@ void znode_record_encode(const struct record *record, struct writer *w, struct b
     } else if (record->key.kind == RECORD_ZNODES) {
         write_u64(w, (uint64_t)RECORD_AS(znodes, record)->zxid);
         write_u64(w, RECORD_AS(znodes, record)->numbers);
+        write_u64(w, RECORD_AS(znodes, record)->import);
+        write_u8(w, RECORD_AS(znodes, record)->is_importing);
     } else if (record->key.kind == RECORD_ZNODE_ACL) {
         write_raw(w, RECORD_AS(znode_acl, record)->list, RECORD_AS(znode_acl, record)->size);
     } else {
@@ -112,13 +114,17 @@ static struct record *load_counters(struct lease_state *l, struct record_key key
 {
     const uint64_t zxid = read_u64(r);
     const uint64_t numbers = read_u64(r);
+    const uint64_t import = read_u64(r);
+    const uint8_t is_importing = read_u8(r);
     if (!read_done(r) || key.id != 0 || key.sub != 0 || zxid > ZNODE_ZXID_MAX ||
-        numbers >= LEASE_NUMBER_MAX) {
+        numbers >= LEASE_NUMBER_MAX || is_importing > (import != 0)) {
         return NULL;
     }
     znodes_new(l);
     l->znodes->zxid = (int64_t)zxid;
     l->znodes->numbers = numbers;
+    l->znodes->import = import;
+    l->znodes->is_importing = is_importing;
     record_added(l, &l->znodes->record, key);
     return &l->znodes->record;
 }
@@ -309,7 +315,7 @@ static uint64_t count_of(const struct tree *tree)
     return count;
 }
 
-static bool has_znode_sessions(const struct lease_state *l)
+bool znodes_have_sessions(const struct lease_state *l)
 {
     struct record *record = first_of(l, RECORD_SESSION);
     while (record != NULL && !bytes_equal(session_principal(session_of(record)), ZNODE_PRINCIPAL)) {
@@ -324,7 +330,10 @@ bool znodes_consistent(const struct lease_state *l)
     struct sums sums = {.znodes = 0};
     bool valid = true;
     if (z == NULL) {
-        return !has_znode_sessions(l);
+        return !znodes_have_sessions(l);
+    }
+    if (z->is_importing && znodes_have_sessions(l)) {
+        return false;
     }
     for (struct record *r = first_of(l, RECORD_ZNODE); r != NULL; r = record_next(r)) {
         const struct znode *node = RECORD_AS(znode, r);

@@ -62,6 +62,7 @@ struct znode_counts {
     uint64_t znodes;
     uint64_t ephemerals;
     uint64_t bytes; /* Of names, data and ACLs. */
+    bool is_importing; /* An import is unfinished, so the tree is incomplete. */
 };
 
 struct znode_counts znode_counts(const struct lease_state *l);

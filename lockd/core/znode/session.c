@@ -157,6 +157,9 @@ static const char *why_no_session(const struct service *s)
     if (s->level < PAXOS_LEVEL_ZNODES) {
         return "some replicas are too old for znodes; upgrade them";
     }
+    if (znode_counts(s->state).is_importing) {
+        return "an import of znodes is unfinished; let `lockctl znode import` run to its end";
+    }
     if (lease_closed_ms(s->state) != 0) {
         return "locks are closed after a restore, because an old holder may still be working";
     }
