@@ -4,8 +4,11 @@
  */
 #include "lockd/metrics/meter.h"
 
+#include "paxos/base/min_max.h"
+
 #include <assert.h>
 #include <stddef.h>
+#include <string.h>
 
 void meter_reply(struct meter *m, enum operation method, enum wire_error outcome, uint64_t us)
 {
@@ -15,6 +18,43 @@ void meter_reply(struct meter *m, enum operation method, enum wire_error outcome
     if (method == OP_LOCK_ACQUIRE && outcome == WIRE_OK) {
         histogram_add(&m->lock_waits, us);
     }
+}
+
+void meter_zk_request(struct meter *m)
+{
+    m->zookeeper.received++;
+    m->zookeeper.period.received++;
+}
+
+void meter_zk_reply(struct meter *m, int32_t type, enum zk_error error, uint64_t us)
+{
+    const bool is_known = strcmp(zk_type_name(type), zk_type_name(ZK_ERROR)) != 0;
+    const unsigned index = (unsigned)((is_known ? type : ZK_ERROR) - ZK_CLOSE_SESSION);
+    assert(index < METER_ZK_TYPES);
+    struct meter_zk_type *t = &m->zookeeper.types[index];
+    struct meter_zk_outcome *outcome = t->outcomes;
+    while (outcome->count > 0 && outcome->error != error) {
+        outcome++;
+        assert(outcome < t->outcomes + METER_ZK_OUTCOMES);
+    }
+    outcome->error = error;
+    outcome->count++;
+    histogram_add(&t->durations, us);
+    m->zookeeper.sent++;
+
+    struct meter_zk_period *period = &m->zookeeper.period;
+    period->min_us = period->replies == 0 ? us : min_of(period->min_us, us);
+    period->max_us = max_of(period->max_us, us);
+    period->sum_us += us;
+    period->replies++;
+    period->sent++;
+}
+
+void meter_zk_events(struct meter *m, uint32_t count)
+{
+    m->events += count;
+    m->zookeeper.sent += count;
+    m->zookeeper.period.sent += count;
 }
 
 /* A replica that was removed gives its slot to a new one. */
@@ -80,20 +120,40 @@ struct meter_totals meter_totals(const struct meter *m)
             totals.keepalives += count;
         }
     }
+    for (unsigned i = 0; m->zookeeper.sent > 0 && i < METER_ZK_TYPES; i++) {
+        const int32_t type = meter_zk_type_at(i);
+        const uint64_t count = histogram_count(&m->zookeeper.types[i].durations);
+        if (type == ZK_PING) {
+            totals.keepalives += count;
+        } else if (zk_is(type, ZK_READS)) {
+            totals.reads += count;
+        } else if (zk_is(type, ZK_WRITES)) {
+            totals.writes += count;
+        }
+    }
     return totals;
+}
+
+static void add_histogram(struct histogram *sum, const struct histogram *h)
+{
+    for (unsigned at = 0; at <= HISTOGRAM_BOUNDS; at++) {
+        sum->counts[at] += h->counts[at];
+    }
+    sum->sum_us += h->sum_us;
 }
 
 struct histogram meter_latencies(const struct meter *m)
 {
     struct histogram sum = {.sum_us = 0};
     for (unsigned i = 0; i < METER_OPERATIONS; i++) {
-        if (i == OP_LOCK_ACQUIRE || !operation_is((enum operation)i, OP_IS_READ | OP_IS_COMMAND)) {
-            continue;
+        if (i != OP_LOCK_ACQUIRE && operation_is((enum operation)i, OP_IS_READ | OP_IS_COMMAND)) {
+            add_histogram(&sum, &m->durations[i]);
         }
-        for (unsigned at = 0; at <= HISTOGRAM_BOUNDS; at++) {
-            sum.counts[at] += m->durations[i].counts[at];
+    }
+    for (unsigned i = 0; m->zookeeper.sent > 0 && i < METER_ZK_TYPES; i++) {
+        if (meter_zk_type_at(i) != ZK_PING && zk_is(meter_zk_type_at(i), ZK_READS | ZK_WRITES)) {
+            add_histogram(&sum, &m->zookeeper.types[i].durations);
         }
-        sum.sum_us += m->durations[i].sum_us;
     }
     return sum;
 }

@@ -12,6 +12,7 @@
 #include <stdbool.h>
 
 #include "lease/api/operation.h"
+#include "lease/znode/protocol.h"
 #include "libclient/shared/wire/wire.h"
 #include "paxos/base/histogram.h"
 #include "paxos/types.h"
@@ -32,6 +33,33 @@ struct meter_peer {
     struct histogram round_trips;
 };
 
+enum {
+    METER_ZK_TYPES = ZK_WHO_AM_I - ZK_CLOSE_SESSION + 1,
+    METER_ZK_OUTCOMES = 20, /* More than enum zk_error has. */
+};
+
+/* The replies to one type of ZooKeeper's requests. */
+struct meter_zk_type {
+    struct histogram durations;
+    struct meter_zk_outcome {
+        enum zk_error error;
+        uint64_t count; /* 0: this element and the following ones are unused. */
+    } outcomes[METER_ZK_OUTCOMES];
+};
+
+/* What the four-letter words report, and "srst" may zero. */
+struct meter_zk_period {
+    uint64_t received, sent; /* Packets. */
+    uint64_t replies;
+    uint64_t min_us, max_us, sum_us; /* The durations of the replies. */
+};
+
+struct meter_zookeeper {
+    uint64_t received, sent; /* Packets. */
+    struct meter_zk_period period;
+    struct meter_zk_type types[METER_ZK_TYPES]; /* See meter_zk_type_at(). */
+};
+
 /* Zero-initialise. */
 struct meter {
     uint64_t requests[METER_OPERATIONS][METER_OUTCOMES]; /* Replied to. */
@@ -42,9 +70,20 @@ struct meter {
     uint64_t events, gaps, invalidations;
     uint64_t master_changes;
     struct meter_peer peers[PAXOS_MEMBERS_MAX];
+    struct meter_zookeeper zookeeper;
 };
 
 void meter_reply(struct meter *m, enum operation method, enum wire_error outcome, uint64_t us);
+
+/* Count the packets of ZooKeeper's clients.  All unknown types count as ZK_ERROR. */
+void meter_zk_request(struct meter *m);
+void meter_zk_reply(struct meter *m, int32_t type, enum zk_error error, uint64_t us);
+void meter_zk_events(struct meter *m, uint32_t count);
+
+static inline int32_t meter_zk_type_at(unsigned index)
+{
+    return (int32_t)index + ZK_CLOSE_SESSION;
+}
 
 /* Call for each message to or from another replica. */
 void meter_sent(struct meter *m, uint64_t now_us, const struct paxos_message *message);

@@ -7,6 +7,7 @@
  */
 #include "lockd/metrics/metrics.h"
 
+#include "lockd/core/znode/zookeeper.h"
 #include "lockd/metrics/text.h"
 #include "lockd/os/clock.h"
 #include "lockd/os/process.h"
@@ -291,6 +292,59 @@ static void put_locks(struct scrape *s)
               "How long clients waited for locks that they got.");
 }
 
+/* ------------------------------------------------------------------- znodes */
+
+static void put_zookeeper_requests(struct scrape *s)
+{
+    const struct meter_zk_type *types = s->from->meter->zookeeper.types;
+    metrics_family(&s->text, METRICS_COUNTER, "lockd_zookeeper_requests_total",
+                   "Requests of ZooKeeper's clients that were replied to, by method and outcome.");
+    for (unsigned i = 0; i < METER_ZK_TYPES; i++) {
+        for (unsigned at = 0; at < METER_ZK_OUTCOMES && types[i].outcomes[at].count > 0; at++) {
+            metrics_value(&s->text, (double)types[i].outcomes[at].count,
+                          "method=\"%s\",outcome=\"%s\"", zk_type_name(meter_zk_type_at(i)),
+                          zk_error_name(types[i].outcomes[at].error));
+        }
+    }
+    metrics_family(&s->text, METRICS_HISTOGRAM, "lockd_zookeeper_request_duration_seconds",
+                   "From the arrival of a ZooKeeper client's request to its reply.");
+    for (unsigned i = 0; i < METER_ZK_TYPES; i++) {
+        if (types[i].outcomes[0].count > 0) {
+            metrics_histogram(&s->text, &types[i].durations, "method=\"%s\"",
+                              zk_type_name(meter_zk_type_at(i)));
+        }
+    }
+}
+
+static void put_znodes(struct scrape *s)
+{
+    const bool has_port = s->from->config->zookeeper.listen[0] != '\0';
+    const struct znode_counts tree = znode_counts(service_state(s->from->service));
+    if (has_port || tree.znodes > 0) {
+        gauge(s, "lockd_znodes", (double)tree.znodes, "Znodes of the cell.");
+        gauge(s, "lockd_znodes_ephemeral", (double)tree.ephemerals, "Ephemeral znodes.");
+        gauge(s, "lockd_znode_bytes", (double)tree.bytes, "Bytes of their names, data and ACLs.");
+        gauge(s, "lockd_zxid", (double)tree.zxid, "Number of the last change of znodes.");
+    }
+    if (LOCKD_ZOOKEEPER && has_port) {
+        const struct meter_zookeeper *m = &s->from->meter->zookeeper;
+        const struct zookeeper_counts now = zookeeper_counts(s->from->service);
+        put_zookeeper_requests(s);
+        counter(s, "lockd_zookeeper_packets_received_total", (double)m->received,
+                "Handshakes and requests of ZooKeeper's clients.");
+        counter(s, "lockd_zookeeper_packets_sent_total", (double)m->sent,
+                "Replies and events for ZooKeeper's clients.");
+        gauge(s, "lockd_zookeeper_connections", (double)now.connections,
+              "ZooKeeper's clients that this replica serves as the master.");
+        gauge(s, "lockd_zookeeper_requests_outstanding", (double)now.outstanding,
+              "Their requests that have no reply yet.");
+        gauge(s, "lockd_zookeeper_watches", (double)now.watches,
+              "Pairs of a connection and a path that it watches.");
+        gauge(s, "lockd_zookeeper_watched_paths", (double)now.watched_paths,
+              "Paths that have a watch.");
+    }
+}
+
 /* ------------------------------------------------------------------ machine */
 
 static void put_space(struct scrape *s)
@@ -431,6 +485,7 @@ void metrics_print(const struct metrics_sources *sources, bool openmetrics,
     put_group(&s);
     put_clients(&s);
     put_locks(&s);
+    put_znodes(&s);
     put_space(&s);
     put_certificates(&s);
     put_process(&s);

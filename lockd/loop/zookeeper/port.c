@@ -72,9 +72,11 @@ void loop_on_packet(void *context, uint64_t now_ms, uint64_t client,
         take_word(l, client, packet);
         return;
     case CONN_HELLO:
+        meter_zk_request(&l->meter);
         take_hello(l, now_ms, request, packet->peer);
         return;
     case CONN_REQUEST:
+        meter_zk_request(&l->meter);
         take_request(l, now_ms, request);
         return;
     }
@@ -91,7 +93,12 @@ static void log_refusal(struct loop *l, uint64_t now_ms, const char *reason)
 
 void loop_send_packets(struct loop *l, uint64_t now_ms, const struct zookeeper_output *out)
 {
-    l->meter.events += out->events;
+    meter_zk_events(&l->meter, out->events);
+    for (uint32_t i = 0; i < out->answers_count; i++) {
+        const struct zookeeper_answer *answer = &out->answers[i];
+        meter_zk_reply(&l->meter, answer->type, answer->error,
+                       meter_since_us(answer->tag, l->now_us));
+    }
     for (uint32_t i = 0; i < out->sends_count; i++) {
         const struct zookeeper_send *send = &out->sends[i];
         const struct conn_output output = {.bytes = send->packets,

@@ -10,6 +10,7 @@ import shutil
 import tempfile
 from collections.abc import Iterator
 
+from harness import zookeeper as zk
 from harness.cell import STEADY, Cell, run
 from harness.group import Group
 from harness.tap import Skip, case, main, wait_for
@@ -102,10 +103,11 @@ def scraped() -> tuple[str, str, str]:
         master = group.root.master()
         wait_for("a link", lambda: "lockd_group_link_up{" in get(master, "/metrics").text)
         member = get(master, "/metrics").text
-    with Cell(**STEADY) as cell:
+    with Cell(zookeeper=True, **STEADY) as cell:
         master = cell.start()
-        with cell.client() as client:
+        with cell.client() as client, zk.Client(master.zookeeper) as other:
             client.call("node.put", name="/ls/local/a", content="x")
+            other.ok(zk.create("/a"))
         wait_for("round trips",
                  lambda: "lockd_round_trip_seconds_sum{" in get(master, "/metrics").text)
         return get(master, "/metrics").text, get(cell.followers()[0], "/metrics").text, member
