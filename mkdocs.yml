@@ -54,6 +54,7 @@ nav:
       - operating/disks.md
       - Second site: operating/sites.md
       - Shard: operating/shard.md
+      - operating/zookeeper.md
   - Reference:
       - reference/manual-pages.md
       - Python: reference/python.md
@@ -93,6 +94,7 @@ nav:
       - internals/overload.md
       - internals/forwarding.md
       - internals/console.md
+      - internals/zookeeper.md
       - internals/client.md
       - internals/groups.md
       - internals/transactions.md

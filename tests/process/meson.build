@@ -15,6 +15,8 @@ lockd_before_ending_exe = executable('lockd-before-ending', '../../lockd/main.c'
   'shims/before_ending.c', include_directories: root, link_with: shell_lib)
 lockd_before_ephemeral_exe = executable('lockd-before-ephemeral', '../../lockd/main.c',
   'shims/before_ephemeral.c', include_directories: root, link_with: shell_lib)
+lockd_before_acl_copies_exe = executable('lockd-before-acl-copies', '../../lockd/main.c',
+  'shims/before_acl_copies.c', include_directories: root, link_with: shell_lib)
 lockd_next_exe = executable('lockd-next', '../../lockd/main.c', 'shims/next_level.c',
   include_directories: root, link_with: shell_lib)
 change_state_exe = executable('change_state', 'shims/change_state.c', include_directories: root,
@@ -66,7 +68,7 @@ process_needs = [
   lockd_next_exe, change_state_exe, failing_memory_lib, faulty_disk_lib, paused_clock_lib,
   chaos_proxy_exe,
   fairness_noisy_exe, gate_lib, lockd_before_twophase_exe, lockd_before_ending_exe,
-  lockd_before_ephemeral_exe,
+  lockd_before_ephemeral_exe, lockd_before_acl_copies_exe,
 ]
 rank = process_tests.length()
 foreach name : process_tests

@@ -76,7 +76,7 @@ def _() -> None:
 @case("a large directory moves neither from nor to a cell of an older level", seconds=120)
 def _() -> None:
     with Group("east", "west") as group:
-        group["west"].start(binary=PREVIOUS)
+        group["west"].start(binary=PREVIOUS.with_name("lockd-before-acl-copies"))
         wait_for_level(group["west"])
         group.form()
         for source, target in (("east", "west"), ("west", "east")):

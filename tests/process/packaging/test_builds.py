@@ -50,6 +50,22 @@ def _():
         assert "os_uring_none.c.o" in sources and "os_uring.c.o" not in sources
 
 
+@case("a daemon without ZooKeeper's protocol lacks its code, and refuses the port", seconds=600)
+def _():
+    with tempfile.TemporaryDirectory(prefix="lockd-test-") as name:
+        folder = pathlib.Path(name)
+        done = configure(folder, "-Dzookeeper=false", "--buildtype=plain")
+        assert done.returncode == 0, done.stdout
+        done = run("ninja", "-j2", "-C", folder / "build", "lockd/lockd", timeout=550)
+        assert done.returncode == 0, done.stdout.decode()
+        symbols = run("nm", "-j", folder / "build/lockd/lockd").stdout.decode().split()
+        assert "machine_znode" in symbols  # It must be able to apply its cell's log.
+        assert not {"zookeeper_request", "zk_on_change", "loop_on_packet"} & set(symbols)
+        done = run(folder / "build/lockd/lockd", "--dev", "--data-dir", folder / "data",
+                   "--zookeeper", "127.0.0.1:0")
+        assert done.returncode == 64 and b"built without" in done.stderr, done
+
+
 @case("a program can contain liblockd, without a clash of names", seconds=300)
 def _():
     with tempfile.TemporaryDirectory(prefix="lockd-test-") as name, Cell(count=1) as cell:

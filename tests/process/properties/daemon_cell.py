@@ -157,6 +157,9 @@ class Member(Replica):
                                 "browse": "anyone",
                                 "tls": bool(row["tls"]) and self.tls("cert")},
                      }.get(row["http"]),
+            "zookeeper": {"listen": f"{self.cell.host}:0", "tls": False, "all_words": True,
+                          "super_digest": f"super:{'A' * 27}="}
+            if row["http"] == "object" and row["listeners"] < len(LISTENERS) else None,
             "heartbeat_ms": heartbeat_ms,
             "master_lease_ms": lease_ms,
             **{name: row[name] for name in VERBATIM},

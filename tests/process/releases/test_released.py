@@ -3,6 +3,7 @@
 with what that release answered about it.  The samples are from plain cells, and open in protected
 ones."""
 
+import contextlib
 import json
 import pathlib
 import shutil
@@ -15,11 +16,13 @@ import group_backup_sample
 import group_sample
 import sample
 import wrapper_sample
+import znode_sample
+from harness import zookeeper as zk
 from harness.cell import Cell
 from harness.group import Group, look
 from harness.holding import claims
 from harness.protection import USER
-from harness.rpc import RpcError
+from harness.rpc import Closed, RpcError
 from harness.tap import case, main, wait_for
 
 SAMPLES = sorted(sample.FOLDER.glob("*.tar.xz"))
@@ -173,6 +176,42 @@ def check_backup(archive):
             client.read("node.put", name=f"{sample.ROOT}/new", content="today")
 
 
+def check_znodes(archive):
+    with Cell(**znode_sample.SETTINGS, plain=True) as cell:
+        answers = unpack(archive, cell.folder)
+        command(cell.replicas[0], "adopt")
+        cell.replicas[0].start()
+        cell.master()
+        number, password = answers["session"]
+        with znode_sample.connect(cell, zk.Session(number, bytes.fromhex(password))) as client:
+            assert znode_sample.read_tree(client) == answers["znodes"]
+            assert client.ok(zk.create("/log/jobs/", kind=zk.SEQUENTIAL)) == "/log/jobs/0000000003"
+            assert client.zxid == answers["zxid"] + 1
+            client.ok(zk.multi(zk.delete("/tables/jobs/job-0000000001"),
+                               zk.delete("/tables/jobs/job-0000000002")))
+            client.ok(zk.close_session())
+        with znode_sample.connect(cell) as client:
+            assert client.call(zk.exists("/owned")).error == zk.NO_NODE
+            wait_for("the end of the container",
+                     lambda: client.call(zk.exists("/tables/jobs")).error)
+
+
+def check_znode_backup(archive):
+    def connect():
+        with contextlib.suppress(Closed):  # While locks are closed.
+            return znode_sample.connect(cell)
+
+    with Cell(**znode_sample.SETTINGS, plain=True) as cell:
+        answers = unpack(archive, cell.folder)
+        for path in (cell.folder / "1").iterdir():
+            path.unlink()
+        command(cell.replicas[0], "restore", cell.folder / "backup")
+        cell.replicas[0].start()
+        with wait_for("a session", connect, 120) as client:
+            assert znode_sample.read_tree(client) == answers["in_backup"]
+            assert client.zxid > answers["zxid"]
+
+
 def unpack_group(archive, group):
     """Gives each cell its store and its backup; returns the old release's answers."""
     answers = unpack(archive, group.root.folder)
@@ -246,6 +285,13 @@ for _path in sorted(group_sample.FOLDER.glob("*.tar.xz")):
             ("map, marks, holders and an unfinished move are whole", check_group),
             ("restored cells have their names and parcels, and serve none", check_group_backups)):
         case(f"group of release {_release}: {_what}", seconds=90)(
+            lambda archive=_path, check=_check: check(archive))
+
+for _path in sorted(znode_sample.SAMPLES.glob("*.tar.xz")):
+    _release = _path.name.removesuffix(".tar.xz")
+    for _what, _check in (("all are whole, and their session continues", check_znodes),
+                          ("the backup can be restored", check_znode_backup)):
+        case(f"znodes of release {_release}: {_what}", seconds=180)(
             lambda archive=_path, check=_check: check(archive))
 
 for _path in SAMPLES:
