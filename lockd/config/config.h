@@ -93,6 +93,7 @@ struct config_listener {
 struct config_zookeeper {
     char listen[ADDRESS_MAX];               /* "": there is none. */
     char super_digest[CONFIG_IDENTITY_MAX]; /* The identity that has all rights; "": none. */
+    bool all_words; /* Also the four-letter words that show paths or change something. */
 };
 
 /* Clients whose certificate has this name act as `principal`.  If that is "", they act as that

@@ -44,12 +44,20 @@ static bool read_super_digest(const json_t *value, void *into)
     return true;
 }
 
+static bool read_all_words(const json_t *value, void *into)
+{
+    struct config_zookeeper *zookeeper = into;
+    zookeeper->all_words = json_is_true(value);
+    return json_is_boolean(value);
+}
+
 static const struct member members[] = {
     {"listen", read_listen, "where ZooKeeper's clients connect: \"host:port\""},
     {"tls", read_tls,
      "false, true for the certificates of the top-level \"tls\", or an object like that one"},
     {"super_digest", read_super_digest,
      "\"USER:HASH\", where HASH is the SHA-1 of \"USER:PASSWORD\" in base64"},
+    {"all_words", read_all_words, "true or false"},
 };
 
 static struct config_listener *add_listener(struct config *config)

@@ -57,6 +57,8 @@ enum {
     LOOP_POLL_BYTES = 1024, /* The largest entry for whose write the loop polls. */
 };
 
+enum { LOOP_TRACE_MASK = 306 }; /* ZooKeeper's default; see zookeeper/words.c. */
+
 struct loop {
     struct ev_loop *ev;
     const struct config *config;
@@ -121,6 +123,7 @@ struct loop {
     struct store_scrub damage; /* The last damage that was logged. */
 
     struct recent zookeeper_refusals; /* Those that were logged. */
+    uint64_t zookeeper_trace_mask;
 
     struct paxos_note note; /* The last one logged. */
     uint64_t note_ms;       /* When `note` was logged. */

@@ -661,6 +661,7 @@ enum loop_outcome loop_run(const struct config *config, struct booted *booted,
                      .started_wall_ms = clock_wall_ms(),
                      .first_chosen = chosen_by(booted->service),
                      .started_ms = clock_boottime_ms(),
+                     .zookeeper_trace_mask = LOOP_TRACE_MASK,
                      .report = {.free_bytes = UINT64_MAX}};
     char error[CONFIG_ERROR_MAX] = "";
     const bool opened =

@@ -53,6 +53,7 @@ slow_process_tests = [
 process_tests = slow_process_tests + [
   'acl_copies', 'simple_client', 'scripted_cell', 'console_access',
   'znode_metrics',
+  'zookeeper_words',
   'files', 'sync', 'implicit', 'guides', 'one_address',
   'ending', 'rollout', 'signals', 'ephemeral_library',
   'lock', 'identity', 'founding', 'sessions', 'cache', 'tls', 'lockctl', 'twophase', 'audit', 'access',

@@ -61,6 +61,12 @@ static bool is_word(const char *data)
     return true;
 }
 
+/* With its argument.  Only "stmk" has one. */
+static size_t word_size(const char *data)
+{
+    return ZK_LENGTH_SIZE + (memcmp(data, "stmk", ZK_LENGTH_SIZE) == 0 ? sizeof(uint64_t) : 0);
+}
+
 static void refuse_length(struct conn *c, uint64_t now_ms, uint32_t length)
 {
     struct conn_peer peer;
@@ -83,8 +89,11 @@ size_t conn_handle_packets(struct conn *c, uint64_t now_ms, const char *data, si
            conn_has_share(c)) {
         const uint32_t length = read_u32(&r);
         if (c->use == CONN_UNASKED && is_word(data)) {
+            if (size < word_size(data)) {
+                return 0;
+            }
             c->use = CONN_WAITS;
-            pass_on(c, now_ms, CONN_WORD, bytes_of(data, ZK_LENGTH_SIZE));
+            pass_on(c, now_ms, CONN_WORD, bytes_of(data, word_size(data)));
             return size;
         }
         if (length > ZK_PACKET_MAX) {

@@ -201,6 +201,7 @@ void zk_packet_end(struct service *s, struct zk_connection *c, const struct writ
     write_u32(&length, (uint32_t)w->size);
     c->output.packets.size += ZK_LENGTH_SIZE + w->size;
     s->zookeeper->turn_bytes += ZK_LENGTH_SIZE + w->size;
+    c->sent++;
     mark_output(s, c);
     close_if_too_large(s, c);
 }
@@ -218,6 +219,7 @@ void zk_reply_end(struct service *s, struct zk_connection *c, const struct write
     z->answers = table_grow(s, z->answers, z->output.answers_count, &z->answers_capacity,
                             (size_t)z->output.answers_count + 1, sizeof *z->answers);
     z->answers[z->output.answers_count++] = answer;
+    c->answered++;
     c->output.answered++;
     c->output.answered_bytes += (uint32_t)request_size;
     zk_packet_end(s, c, w);
@@ -250,5 +252,35 @@ void zk_send_output(struct service *s)
         } else if (!list_linked(&c->round_at)) {
             zk_request_round(s, c);
         }
+    }
+}
+
+/* ----------------------------------------------------------------- listing */
+
+void zookeeper_list_clients(const struct service *s,
+                            void (*visit)(void *context, const struct zookeeper_client *client),
+                            void *context)
+{
+    LIST_FOR_EACH(c, &s->zookeeper->all, const struct zk_connection, all_at) {
+        struct zookeeper_client client = {
+            .address = c->address,
+            .session = c->session == NULL ? 0 : c->session->id,
+            .timeout_ms = c->timeout_ms,
+            .queued = c->state == ZK_OPENING || c->state == ZK_RESUMING, /* The handshake. */
+            .sent = c->sent,
+            .has_watches = !list_empty(&c->watches),
+        };
+        for (const struct zk_queued *q = c->first; q != NULL; q = q->next) {
+            client.queued++;
+        }
+        client.received = c->answered + client.queued;
+        visit(context, &client);
+    }
+}
+
+void zookeeper_reset_clients(struct service *s)
+{
+    LIST_FOR_EACH(c, &s->zookeeper->all, struct zk_connection, all_at) {
+        c->answered = c->sent = 0;
     }
 }

@@ -80,6 +80,9 @@ struct zk_connection {
     struct list watches;
     uint64_t told; /* The number of the last event that it has got. */
 
+    char address[ZOOKEEPER_ADDRESS_MAX];
+    uint64_t answered, sent; /* Packets; see zookeeper_list_clients(). */
+
     struct zookeeper_send output; /* Owns its packets. */
 };
 

@@ -294,3 +294,36 @@ enum zk_error zk_watch_request(struct service *s, struct zk_connection *c,
     }
     return ZK_OK;
 }
+
+/* ----------------------------------------------------------------- listing */
+
+static void visit_watch(const struct watch *watch,
+                        void (*visit)(void *context, uint64_t session, struct bytes path),
+                        void *context)
+{
+    const struct zk_session *session = watch->connection->session;
+    if (session != NULL) {
+        visit(context, session->id, bytes_of(watch->watched->path, watch->watched->size));
+    }
+}
+
+void zookeeper_list_watches(const struct service *s, bool by_path,
+                            void (*visit)(void *context, uint64_t session, struct bytes path),
+                            void *context)
+{
+    if (!by_path) {
+        LIST_FOR_EACH(c, &s->zookeeper->all, const struct zk_connection, all_at) {
+            LIST_FOR_EACH(watch, &c->watches, const struct watch, connection_at) {
+                visit_watch(watch, visit, context);
+            }
+        }
+        return;
+    }
+    struct hash_walk walk = {.table = &s->zookeeper->watched};
+    for (const struct hash_link *link; (link = hash_table_next(&walk)) != NULL;) {
+        const struct watched *watched = HASH_ELEMENT(link, const struct watched, by_path);
+        LIST_FOR_EACH(watch, &watched->watches, const struct watch, watched_at) {
+            visit_watch(watch, visit, context);
+        }
+    }
+}

@@ -19,6 +19,7 @@ enum {
     ZOOKEEPER_TIMEOUT_MS_MAX = LEASE_SESSION_MS_MAX,
     ZOOKEEPER_REPLY_MAX = 64 * 1024 * 1024, /* A larger reply becomes ZK_MALFORMED. */
     ZOOKEEPER_SWEEP_MS = 1000, /* The interval between deletions of containers and TTL znodes. */
+    ZOOKEEPER_ADDRESS_MAX = 64,
 };
 
 /* One packet of a client.  All bytes are borrowed for the call. */
@@ -37,6 +38,7 @@ struct zookeeper_offer {
     uint64_t session; /* Random, and not 0. */
     uint8_t password[ZK_PASSWORD_SIZE];
     struct bytes label; /* At most LEASE_LABEL_MAX bytes. */
+    struct bytes address; /* For struct zookeeper_client; ignored from ZOOKEEPER_ADDRESS_MAX on. */
 };
 
 /* Takes the first packet of a connection, and each later one. */
@@ -85,5 +87,27 @@ struct zookeeper_counts {
 };
 
 struct zookeeper_counts zookeeper_counts(const struct service *s);
+
+/* One connection, for operators. */
+struct zookeeper_client {
+    const char *address;
+    uint64_t session; /* 0: it has none. */
+    uint32_t timeout_ms;
+    uint32_t queued;         /* Requests without a result. */
+    uint64_t received, sent; /* Packets. */
+    bool has_watches;
+};
+
+/* The listings borrow their arguments for the call of `visit`, which must not change the service.
+ * Watches are grouped by their path or by their session. */
+void zookeeper_list_clients(const struct service *s,
+                            void (*visit)(void *context, const struct zookeeper_client *client),
+                            void *context);
+void zookeeper_list_watches(const struct service *s, bool by_path,
+                            void (*visit)(void *context, uint64_t session, struct bytes path),
+                            void *context);
+
+/* Makes all connections count their packets from zero. */
+void zookeeper_reset_clients(struct service *s);
 
 #endif

@@ -5,6 +5,7 @@
  *     port.c        passes packets to the service, and its output to the connections
  *     identities.c  the identities that an address, a certificate or a password proves
  *     words.c       the four-letter words
+ *     listings.c    the words that list connections, sessions and watches
  */
 #ifndef LOCKD_LOOP_ZOOKEEPER_INTERNAL_H
 #define LOCKD_LOOP_ZOOKEEPER_INTERNAL_H
@@ -20,5 +21,25 @@ struct bytes zookeeper_prove_auth(const struct config *config, const struct zk_r
 
 /* Appends the answer to a four-letter word. */
 void zookeeper_answer_word(struct loop *l, const struct conn_packet *word, struct wire_buffer *out);
+
+/* One word's request and answer. */
+struct word_call {
+    struct loop *l;
+    const struct conn_packet *packet;
+    struct wire_buffer *out;
+};
+
+/* Appends at most a line of 255 bytes. */
+__attribute__((format(printf, 2, 3))) void word_print(const struct word_call *call,
+                                                      const char *format, ...);
+
+/* Each appends a listing, which is cut at a few MiB. */
+void word_list_clients(const struct word_call *call, bool with_sessions);
+void word_list_sessions(const struct word_call *call);
+void word_list_watches(const struct word_call *call, bool by_path);
+uint64_t word_count_watchers(const struct word_call *call); /* Connections that have watches. */
+
+/* Logs the request if the trace mask selects it. */
+void zookeeper_trace(const struct loop *l, const struct zookeeper_answer *answer);
 
 #endif

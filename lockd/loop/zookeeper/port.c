@@ -41,7 +41,8 @@ static void take_hello(struct loop *l, uint64_t now_ms, struct zookeeper_request
     uint8_t proven[ZNODE_IDENTITIES_BYTES];
     char label[LEASE_LABEL_MAX];
     snprintf(label, sizeof label, "zookeeper client %.100s", peer->address);
-    struct zookeeper_offer offer = {.label = bytes_of(label, strlen(label))};
+    struct zookeeper_offer offer = {.label = bytes_of(label, strlen(label)),
+                                    .address = bytes_of(peer->address, strlen(peer->address))};
     if (!make_offer(&offer)) {
         clients_send_packets(l->clients, request.client,
                              &(struct conn_output){.closed = "there are no random numbers"});
@@ -98,6 +99,7 @@ void loop_send_packets(struct loop *l, uint64_t now_ms, const struct zookeeper_o
         const struct zookeeper_answer *answer = &out->answers[i];
         meter_zk_reply(&l->meter, answer->type, answer->error,
                        meter_since_us(answer->tag, l->now_us));
+        zookeeper_trace(l, answer);
     }
     for (uint32_t i = 0; i < out->sends_count; i++) {
         const struct zookeeper_send *send = &out->sends[i];

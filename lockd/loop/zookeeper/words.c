@@ -1,32 +1,284 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * words.c -- the four-letter words, with which monitoring asks one replica about itself.
+ *
+ * Scripts parse these answers, so they have ZooKeeper's form.  Figures that lockd doesn't have
+ * are left out.  A word needs no identity, so those that show paths or change something are off
+ * unless the configuration has "all_words".
  */
 #include "lockd/loop/zookeeper/internal.h"
 
-#include "libclient/shared/wire/text.h"
+#include "lockd/os/clock.h"
+#include "lockd/os/process.h"
+#include "lockd/os/trace.h"
+#include "paxos/base/min_max.h"
 
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-void zookeeper_answer_word(struct loop *l, const struct conn_packet *word, struct wire_buffer *out)
+/* Parsers expect a date here.  It is fixed, because lockd's builds are reproducible. */
+#define VERSION "3.9.4-lockd-" LOCKD_VERSION ", built on 2026-01-01 00:00 UTC"
+
+enum { WORD_SIZE = 4, PRINT_MAX = 256, US_PER_MS = 1000 };
+
+void word_print(const struct word_call *call, const char *format, ...)
 {
-    char text[512];
-    const struct znode_counts tree = znode_counts(service_state(l->service));
-    if (bytes_equal(word->bytes, ZK_TEXT("ruok"))) {
-        snprintf(text, sizeof text, "imok");
-    } else if (bytes_equal(word->bytes, ZK_TEXT("envi"))) {
-        snprintf(text, sizeof text, "Environment:\nzookeeper.version=3.9.4-lockd\n");
-    } else if (!l->master.view.serving && l->master.view.master == 0) {
-        snprintf(text, sizeof text, "This ZooKeeper instance is not currently serving requests\n");
-    } else {
-        snprintf(text, sizeof text,
-                 "Zookeeper version: 3.9.4-lockd, built on 2026-01-01 00:00 UTC\n"
-                 "Zxid: 0x%" PRIx64 "\nMode: %s\nNode count: %" PRIu64 "\n",
-                 (uint64_t)tree.zxid,
-                 l->single ? "standalone" : l->master.view.serving ? "leader" : "follower",
-                 tree.znodes);
+    char text[PRINT_MAX];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    wire_append(call->out, text, strlen(text));
+}
+
+/* ------------------------------------------------------------------ status */
+
+static bool is_serving(const struct loop *l)
+{
+    return !l->stopping && (l->master.view.serving || l->master.view.master != 0);
+}
+
+static const char *mode(const struct loop *l)
+{
+    if (!l->master.view.serving) {
+        return "follower";
     }
-    wire_append(out, text, strlen(text));
+    return l->master.members.count == 1 ? "standalone" : "leader";
+}
+
+/* ZooKeeper counts the connection that asks, too. */
+static uint64_t count_connections(const struct loop *l)
+{
+    return zookeeper_counts(l->service).connections + 1;
+}
+
+static double average_ms(const struct meter_zk_period *t)
+{
+    return (double)t->sum_us / (double)max_of(t->replies, 1) / US_PER_MS;
+}
+
+static void print_figures(const struct word_call *call)
+{
+    const struct loop *l = call->l;
+    const struct meter_zk_period *t = &l->meter.zookeeper.period;
+    const struct znode_counts tree = znode_counts(service_state(l->service));
+    word_print(call, "Latency min/avg/max: %" PRIu64 "/%.4f/%" PRIu64 "\n",
+               t->min_us / US_PER_MS, average_ms(t), t->max_us / US_PER_MS);
+    word_print(call, "Received: %" PRIu64 "\nSent: %" PRIu64 "\n", t->received, t->sent);
+    word_print(call, "Connections: %" PRIu64 "\nOutstanding: %" PRIu64 "\n",
+               count_connections(l), zookeeper_counts(l->service).outstanding);
+    word_print(call, "Zxid: 0x%" PRIx64 "\nMode: %s\nNode count: %" PRIu64 "\n",
+               (uint64_t)tree.zxid, mode(l), tree.znodes);
+}
+
+static void answer_srvr(const struct word_call *call)
+{
+    word_print(call, "Zookeeper version: " VERSION "\n");
+    print_figures(call);
+}
+
+static void answer_stat(const struct word_call *call)
+{
+    word_print(call, "Zookeeper version: " VERSION "\nClients:\n");
+    word_list_clients(call, /* with_sessions= */ false);
+    print_figures(call);
+}
+
+static void answer_mntr(const struct word_call *call)
+{
+    const struct loop *l = call->l;
+    const struct meter_zk_period *t = &l->meter.zookeeper.period;
+    const struct znode_counts tree = znode_counts(service_state(l->service));
+    const struct zookeeper_counts served = zookeeper_counts(l->service);
+    struct process process;
+    process_read(&process);
+    const struct {
+        const char *name;
+        uint64_t value;
+    } figures[] = {
+        {"max_latency", t->max_us / US_PER_MS},
+        {"min_latency", t->min_us / US_PER_MS},
+        {"packets_received", t->received},
+        {"packets_sent", t->sent},
+        {"num_alive_connections", count_connections(l)},
+        {"outstanding_requests", served.outstanding},
+        {"znode_count", tree.znodes},
+        {"watch_count", served.watches},
+        {"ephemerals_count", tree.ephemerals},
+        {"approximate_data_size", tree.bytes},
+        {"open_file_descriptor_count", process.descriptors},
+        {"max_file_descriptor_count", process.descriptors_max},
+        {"uptime", clock_boottime_ms() - l->started_ms},
+    };
+    word_print(call, "zk_version\t" VERSION "\nzk_server_state\t%s\nzk_avg_latency\t%.4f\n",
+               mode(l), average_ms(t));
+    for (size_t i = 0; i < sizeof figures / sizeof figures[0]; i++) {
+        word_print(call, "zk_%s\t%" PRIu64 "\n", figures[i].name, figures[i].value);
+    }
+}
+
+static void answer_ruok(const struct word_call *call)
+{
+    word_print(call, "imok");
+}
+
+static void answer_isro(const struct word_call *call)
+{
+    word_print(call, "%s", is_serving(call->l) ? "rw" : "null");
+}
+
+/* "<NA>" is ZooKeeper's value for a property that isn't set. */
+static void answer_envi(const struct word_call *call)
+{
+    word_print(call, "Environment:\nzookeeper.version=" VERSION "\nlockd.version=" LOCKD_VERSION
+                     "\njava.version=<NA>\n");
+}
+
+static void answer_conf(const struct word_call *call)
+{
+    const struct config *config = call->l->config;
+    const bool has_tls = config->listeners[config->listeners_count - 1].tls.on;
+    const char *port = strrchr(config->zookeeper.listen, ':') + 1;
+    word_print(call, "clientPort=%s\nsecureClientPort=%s\n", has_tls ? "-1" : port,
+               has_tls ? port : "-1");
+    word_print(call, "minSessionTimeout=%d\nmaxSessionTimeout=%d\nserverId=%u\n",
+               ZOOKEEPER_TIMEOUT_MS_MIN, ZOOKEEPER_TIMEOUT_MS_MAX, (unsigned)config->replica);
+}
+
+static void answer_wchs(const struct word_call *call)
+{
+    const struct zookeeper_counts served = zookeeper_counts(call->l->service);
+    word_print(
+        call, "%" PRIu64 " connections watching %" PRIu64 " paths\nTotal watches:%" PRIu64 "\n",
+        word_count_watchers(call), served.watched_paths, served.watches);
+}
+
+/* The store holds both the log and the state. */
+static void answer_dirs(const struct word_call *call)
+{
+    const uint64_t bytes = store_files(call->l->config->data_dir).bytes;
+    word_print(call, "datadir_size: %" PRIu64 "\nlogdir_size: %" PRIu64 "\n", bytes, bytes);
+}
+
+/* ---------------------------------------------------------------- listings */
+
+static void answer_cons(const struct word_call *call)
+{
+    word_list_clients(call, /* with_sessions= */ true);
+}
+
+static void answer_wchc(const struct word_call *call)
+{
+    word_list_watches(call, /* by_path= */ false);
+}
+
+static void answer_wchp(const struct word_call *call)
+{
+    word_list_watches(call, /* by_path= */ true);
+}
+
+/* ----------------------------------------------------------------- changes */
+
+static void answer_srst(const struct word_call *call)
+{
+    call->l->meter.zookeeper.period = (struct meter_zk_period){.received = 0};
+    word_print(call, "Server stats reset.\n");
+}
+
+static void answer_crst(const struct word_call *call)
+{
+    zookeeper_reset_clients(call->l->service);
+    word_print(call, "Connection stats reset.\n");
+}
+
+static void answer_gtmk(const struct word_call *call)
+{
+    word_print(call, "%" PRId64, (int64_t)call->l->zookeeper_trace_mask);
+}
+
+static void answer_stmk(const struct word_call *call)
+{
+    struct reader r = reader_over(call->packet->bytes);
+    (void)read_raw(&r, WORD_SIZE);
+    call->l->zookeeper_trace_mask = read_u64(&r);
+    answer_gtmk(call);
+}
+
+/* The other bits of ZooKeeper's mask select messages between its servers. */
+void zookeeper_trace(const struct loop *l, const struct zookeeper_answer *answer)
+{
+    enum { REQUESTS = 2, PINGS = 8, SESSIONS = 32 };
+    const int32_t type = answer->type;
+    const bool of_session = type == ZK_CONNECT || type == ZK_CLOSE_SESSION;
+    const uint64_t bit = of_session ? SESSIONS : type == ZK_PING ? PINGS : REQUESTS;
+    if (l->config->zookeeper.all_words && (l->zookeeper_trace_mask & bit) != 0) {
+        trace_event(TRACE_DEBUG, "zookeeper.request", trace_number("client", answer->client),
+                    trace_text("type", zk_type_name(type)),
+                    trace_text("result", zk_error_name(answer->error)));
+    }
+}
+
+/* ------------------------------------------------------------------- table */
+
+enum {
+    NEEDS_MASTER = 1, /* Without a master, the answer only reports that. */
+    OPTIONAL = 2,     /* It needs "all_words". */
+};
+
+static const struct word {
+    const char *letters;
+    void (*answer)(const struct word_call *call);
+    unsigned traits;
+} words[] = {
+    {"ruok", answer_ruok, 0},
+    {"isro", answer_isro, 0},
+    {"envi", answer_envi, 0},
+    {"conf", answer_conf, 0},
+    {"srvr", answer_srvr, NEEDS_MASTER},
+    {"stat", answer_stat, NEEDS_MASTER},
+    {"mntr", answer_mntr, NEEDS_MASTER},
+    {"cons", answer_cons, NEEDS_MASTER},
+    {"wchs", answer_wchs, NEEDS_MASTER},
+    {"wchc", answer_wchc, NEEDS_MASTER | OPTIONAL},
+    {"wchp", answer_wchp, NEEDS_MASTER | OPTIONAL},
+    {"dump", word_list_sessions, NEEDS_MASTER | OPTIONAL},
+    {"dirs", answer_dirs, OPTIONAL},
+    {"srst", answer_srst, OPTIONAL},
+    {"crst", answer_crst, OPTIONAL},
+    {"gtmk", answer_gtmk, OPTIONAL},
+    {"stmk", answer_stmk, OPTIONAL},
+};
+
+static const struct word *find_word(const char *letters)
+{
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        if (memcmp(words[i].letters, letters, WORD_SIZE) == 0) {
+            return &words[i];
+        }
+    }
+    return NULL;
+}
+
+void zookeeper_answer_word(struct loop *l, const struct conn_packet *word,
+                           struct wire_buffer *out)
+{
+    const struct word_call call = {.l = l, .packet = word, .out = out};
+    const char *letters = (const char *)word->bytes.data;
+    const struct word *found = find_word(letters);
+    if (found == NULL) {
+        word_print(&call, "%.4s is not a word that lockd answers; lockd.conf(5) lists them.\n",
+                   letters);
+    } else if ((found->traits & OPTIONAL) != 0 && !l->config->zookeeper.all_words) {
+        /* Exporters look for the first sentence. */
+        word_print(&call,
+                   "%.4s is not executed because it is not in the whitelist. To enable it, set "
+                   "\"all_words\": true in \"zookeeper\" of lockd.conf.\n",
+                   letters);
+    } else if ((found->traits & NEEDS_MASTER) != 0 && !is_serving(l)) {
+        word_print(&call, "This ZooKeeper instance is not currently serving requests\n");
+    } else {
+        found->answer(&call);
+    }
 }

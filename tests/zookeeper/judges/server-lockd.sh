@@ -50,7 +50,7 @@ cat >"$data/lockd.conf" <<END
   "local_socket": "",
   "peers": {$peers},
   $settings
-  "zookeeper": {"listen": "127.0.0.1:$port"$super}
+  "zookeeper": {"listen": "127.0.0.1:$port", "all_words": true$super}
 }
 END
 

@@ -1,0 +1,93 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The figures and listings of the four-letter words, and the words that need "all_words"."""
+
+import re
+
+from harness import zookeeper as zk
+from harness.cell import FIRM, Cell
+from harness.tap import case, main
+
+OPTIONAL = ("wchc", "wchp", "dump", "dirs", "srst", "crst", "gtmk", "stmk" + 8 * "\0")
+
+
+def figures(address):
+    return dict(line.split("\t") for line in zk.word(address, "mntr").splitlines())
+
+
+def counts(address, client):
+    """The packets that `cons` shows for the client: (received, sent)."""
+    found = re.search(rf"recved=(\d+),sent=(\d+),sid={client.session.id:#x},to=60000\)",
+                      zk.word(address, "cons"))
+    return int(found[1]), int(found[2])
+
+
+@case("words that show paths or change something are off by default, and say how to enable them")
+def _():
+    with Cell(1, zookeeper=True) as cell:
+        address = cell.start().zookeeper
+        with zk.Client(address) as client:
+            client.ok(zk.get_data("/zookeeper", watch=True))
+            for letters in OPTIONAL:
+                line, = zk.word(address, letters).splitlines()
+                assert line.startswith(f"{letters[:4]} is not executed") and "all_words" in line
+            assert (figures(address)["zk_packets_sent"], counts(address, client)) == ("2", (2, 2))
+        assert zk.word(address, "abcd").startswith("abcd is not a word that lockd answers")
+
+
+@case("the master lists the connections, watches and ephemeral znodes of forwarded clients too")
+def _():
+    with Cell(zookeeper={"all_words": True}, **FIRM) as cell:
+        address = cell.start().zookeeper
+        with zk.Client(address) as near, \
+                zk.Client(cell.followers()[0].zookeeper, source="127.0.0.9") as far:
+            near.ok(zk.create("/e", kind=zk.EPHEMERAL))
+            for client in (near, far):
+                client.ok(zk.get_data("/e", watch=True))
+            far.ok(zk.get_children("/", watch=True))
+            ids = [f"{client.session.id:#x}" for client in (near, far)]
+
+            line = rf"(?m)^ /127\.0\.0\.9:\d+\[1\]\(queued=0,recved=3,sent=3,sid={ids[1]},"
+            assert re.search(line, zk.word(address, "cons"))
+            assert zk.word(address, "wchs") == "2 connections watching 2 paths\nTotal watches:3\n"
+            assert zk.word(address, "wchc") == f"{ids[0]}\n\t/e\n{ids[1]}\n\t/e\n\t/\n\n"
+            by_path = [f"/e\n\t{ids[0]}\n\t{ids[1]}\n", f"/\n\t{ids[1]}\n"]
+            assert zk.word(address, "wchp") in ("".join(by_path) + "\n",
+                                                "".join(reversed(by_path)) + "\n")
+            dump = zk.word(address, "dump")
+            assert f"{ids[0]}\t60000ms\n\t/e\n" in dump and f"{ids[1]}\t60000ms\n" in dump, dump
+            assert dump.count("/e") == 1, dump
+
+
+@case("a listing has a limit, and a watched path can't add lines to it")
+def _():
+    with Cell(1, zookeeper={"all_words": True}) as cell:
+        address = cell.start().zookeeper
+        with zk.Client(address) as client:
+            client.ok(zk.set_watches(0, missing=["/a\n0x1"]))
+            assert zk.word(address, "wchc") == f"{client.session.id:#x}\n\t/a?0x1\n\n"
+            for number in range(600):
+                client.call(zk.exists(f"/{number}{'x' * 16000}", watch=True))
+            listing = zk.word(address, "wchc")
+            assert len(listing) < 9000000 and listing.endswith("is cut at 8388608 bytes.\n\n")
+
+
+@case("srst and crst reset their counts, and stmk sets the mask that gtmk shows")
+def _():
+    with Cell(1, zookeeper={"all_words": True}) as cell:
+        address = cell.start().zookeeper
+        with zk.Client(address) as client:
+            assert zk.word(address, "srst") == "Server stats reset.\n"
+            client.ok(zk.exists("/"))
+            assert (figures(address)["zk_packets_sent"], counts(address, client)) == ("1", (2, 2))
+            assert zk.word(address, "crst") == "Connection stats reset.\n"
+            assert (figures(address)["zk_packets_sent"], counts(address, client)) == ("1", (0, 0))
+        assert zk.word(address, "gtmk") == "306"
+        with zk.Connection(address) as connection:
+            connection.write(b"stmk\0\0\0")
+            assert zk.word(address, "gtmk") == "306"
+            connection.write(b"\0\0\0\0\x2a")
+            assert connection.rest() == b"42"
+        assert zk.word(address, "gtmk") == "42"
+
+
+main()
