@@ -113,7 +113,7 @@ size_t conn_handle_packets(struct conn *c, uint64_t now_ms, const char *data, si
 void conn_end_packets(struct conn *c, uint64_t now_ms)
 {
     c->tags = (struct tag_list){.count = 0};
-    if (c->state == CONN_OPEN) {
+    if (c->state == CONN_OPEN || c->state == CONN_SHAKING) {
         conn_linger(c, now_ms);
     }
     conn_mark_dirty(c);

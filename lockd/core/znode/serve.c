@@ -15,6 +15,7 @@ enum {
     RETRY_MS = 5,     /* While the queue of commands is full. */
     READ_ROOM = 256,  /* The room for the first attempt to write a reply. */
     READ_GROWTH = 4,  /* The factor between attempts. */
+    REQUEST_HEAD = 8, /* The xid and the type. */
 };
 
 enum progress { WAITS, QUEUED, ANSWERED };
@@ -220,6 +221,10 @@ void zookeeper_request(struct service *s, uint64_t now_ms, const struct zookeepe
     service_set_time(s, now_ms);
     struct zk_connection *c = zk_connection_find(s, request->client);
     if (c == NULL || c->state == ZK_CLOSED) {
+        return;
+    }
+    if (request->packet.size < REQUEST_HEAD) { /* A reply would have no xid. */
+        zk_close(s, c, "it has sent a packet without a header");
         return;
     }
     zk_renew_if_due(s, c);
