@@ -54,6 +54,7 @@ process_tests = slow_process_tests + [
   'acl_copies', 'simple_client', 'scripted_cell', 'console_access',
   'znode_metrics',
   'zookeeper_words',
+  'zookeeper', 'zookeeper_cell', 'zookeeper_port',
   'files', 'sync', 'implicit', 'guides', 'one_address',
   'ending', 'rollout', 'signals', 'ephemeral_library',
   'lock', 'identity', 'founding', 'sessions', 'cache', 'tls', 'lockctl', 'twophase', 'audit', 'access',

@@ -11,7 +11,7 @@
     page.py          reads the `console` blocks of the manual
     typist.py        types those blocks into a shell
     transcripts.py   conversations with a daemon
-    zookeeper.py     a client of ZooKeeper's protocol
+    zookeeper.py     a client of ZooKeeper's protocol; znodes.py has what its tests share
 
 The clients of a Cell act as an ordinary user.  cell.admin() runs lockctl as an administrator, and
 cell.root() runs it at the master's local socket.  When a test program exits, it kills the processes

@@ -8,6 +8,8 @@ import os
 import pathlib
 import shutil
 
+from harness import znodes
+from harness import zookeeper as zk
 from harness.cell import FIRM, STEADY, Cell
 from harness.disk import faulty, fill, mount_small, unmount
 from harness.protection import USER
@@ -22,9 +24,9 @@ STALL_MS = 3600000  # Killing the replica ends the stall.
 
 
 @contextlib.contextmanager
-def small_disks():
+def small_disks(**settings):
     """A cell in which each replica has its own small file system."""
-    with contextlib.ExitStack() as stack, Cell(**FIRM) as cell:
+    with contextlib.ExitStack() as stack, Cell(**FIRM, **settings) as cell:
         # The cell can't delete the folders while they are mounted.
         stack.callback(shutil.rmtree, cell.folder, ignore_errors=True)
         for replica in cell.replicas:
@@ -82,6 +84,24 @@ def _():
         wait_accepted(cell)
         assert "space.enough" in master.log()
         assert cell.lockctl("health").returncode == 0
+
+
+@case("on a nearly full disk, znodes don't grow, but can be read, deleted and used as locks",
+      seconds=90)
+def _():
+    with small_disks(zookeeper=True) as cell, znodes.connect(cell.master()) as client:
+        client.ok(zk.create("/old", b"x"))
+        fill(cell.master().folder, leave_mib=40)
+        wait_refused(cell)
+        for request in (zk.create("/new"), zk.set_data("/old", b"more"),
+                        zk.multi(zk.delete("/old"), zk.create("/new"))):
+            assert client.call(request).error == zk.SYSTEM_ERROR, request
+        client.ok(zk.create("/lock-", kind=zk.EPHEMERAL_SEQUENTIAL))
+        assert client.ok(zk.get_data("/old"))[0] == b"x"
+        client.ok(zk.delete("/old"))
+        (cell.master().folder / "core").unlink()
+        wait_accepted(cell)
+        client.ok(zk.create("/new"))
 
 
 @case("writes go on with one full follower but not with two: a majority needs space", seconds=90)

@@ -1,0 +1,164 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Znodes in the life of a cell: fail-overs, restarts, snapshots, backups and shortages."""
+
+import itertools
+import os
+import struct
+
+from harness import zookeeper as zk
+from harness.cell import FIRM, LOCKD, Cell
+from harness.outcome import ok
+from harness.rpc import Closed
+from harness.tap import case, main, wait_for
+from harness.znodes import LARGE, connect, populate, serving_cell, tree, wait_until_gone
+
+
+def check_kinds_survive(client, root):
+    """For a tree from populate(): what no stat shows."""
+    assert client.ok(zk.create(f"{root}/n-", kind=zk.SEQUENTIAL)) == f"{root}/n-0000000007"
+    client.ok(zk.delete(f"{root}/box/child"))
+    wait_until_gone(client, f"{root}/box")
+
+
+@case("a session survives the master, and setWatches delivers what it has missed")
+def _():
+    with serving_cell() as cell:
+        master, (first, second) = cell.master(), cell.followers()
+        with connect(first) as client:
+            for path in ("/changed", "/same", "/deleted", "/parent"):
+                client.ok(zk.create(path))
+            client.ok(zk.create("/mine", kind=zk.EPHEMERAL))
+            master.kill()
+            assert client.rest() == b""
+        with connect(second) as other:
+            for request in (zk.set_data("/changed", b""), zk.delete("/deleted"), zk.create("/new"),
+                            zk.create("/parent/child")):
+                other.ok(request)
+            assert other.ok(zk.exists("/mine")).owner == client.session.id
+            with connect(first, client.session, zxid=client.zxid) as again:
+                again.ok(zk.set_watches(client.zxid, ["/changed", "/same", "/deleted"], ["/new"],
+                                        ["/parent", "/same"], recursive=["/parent"]))
+                assert again.take_events() == [
+                    (zk.CHANGED, "/changed"), (zk.DELETED, "/deleted"),
+                    (zk.CREATED, "/new"), (zk.CHILDREN_CHANGED, "/parent")]
+                other.ok(zk.set_data("/same", b""))
+                other.ok(zk.delete("/parent/child"))
+                assert again.take_events() == [(zk.CHANGED, "/same"), (zk.DELETED, "/parent/child")]
+                again.ok(zk.close_session())
+            assert other.call(zk.exists("/mine")).error == zk.NO_NODE
+
+
+@case("when the master is killed or hands over, pipelined writes take effect without a gap")
+def _():
+    with serving_cell() as cell:
+        for end_mastership in (cell.transfer, lambda: cell.master().kill()):
+            follower = cell.followers()[0]
+            with connect(follower) as client:
+                root = client.ok(zk.create("/gapless-", kind=zk.SEQUENTIAL))
+                client.send(*(zk.create(f"{root}/{number}") for number in range(1000)))
+                answered = [client.reply()]
+                end_mastership()
+                try:
+                    while True:
+                        answered.append(client.reply())
+                except Closed:
+                    assert {reply.error for reply in answered} == {zk.OK}
+            with connect(follower, client.session, zxid=client.zxid) as again:
+                numbers = sorted(map(int, again.ok(zk.get_children(root))))
+            assert numbers == list(range(len(numbers))) and len(numbers) >= len(answered)
+
+
+@case("a restart of all replicas keeps nodes, sessions and counters, from the log or the tables")
+def _():
+    with Cell(zookeeper=True, **FIRM) as cell:
+        with connect(cell.start()) as client:
+            populate(client, "/kept")
+            client.ok(zk.create("/kept/large/mine", kind=zk.EPHEMERAL))
+            before = tree(client, "/kept")
+        for stop in ("kill", "terminate", "terminate"):
+            for replica in cell.replicas:
+                getattr(replica, stop)()
+            with connect(cell.restart_killed(), client.session, zxid=client.zxid) as again:
+                assert tree(again, "/kept") == before
+                assert again.ok(zk.get_ephemerals()) == ["/kept/large/mine"]
+            slot = cell.master().status()["slot_applied"]
+            wait_for("the tables", lambda: cell.master().status()["slot_tables"] >= slot)
+        with connect(cell.master(), client.session) as again:
+            check_kinds_survive(again, "/kept")
+            again.ok(zk.close_session())
+        with connect(cell.master()) as other:
+            assert other.call(zk.exists("/kept/large/mine")).error == zk.NO_NODE
+        cell.wait_settled()
+
+
+@case("a new replica gets the znodes in a snapshot, and serves them as the master")
+def _():
+    with Cell(1, zookeeper=True, **FIRM) as cell:
+        with connect(cell.start()) as client:
+            populate(client, "/copied")
+            client.ok(zk.create("/copied/large/mine", kind=zk.EPHEMERAL))
+            before = tree(client, "/copied")
+        new = cell.new_replica(2)
+        ok(cell.root("member", "add", new.number, new.peer))
+        cell.join(new)
+        assert "fetching a snapshot" in new.log()
+        cell.wait_settled()
+        wait_for("the new master",
+                 lambda: cell.master() is new or cell.transfer(new.number) is None, 20)
+        with connect(new, client.session) as again:
+            assert tree(again, "/copied") == before
+            check_kinds_survive(again, "/copied")
+
+
+@case("a restore keeps znodes, ends sessions, raises the zxid, and waits for old lock holders")
+def _():
+    with Cell(1, zookeeper=True, **FIRM) as cell:
+        replica, backup, clock = cell.start(), cell.folder / "backup", cell.folder / "clock"
+        with connect(replica) as client:
+            populate(client, "/saved")
+            client.ok(zk.create("/mine", kind=zk.EPHEMERAL))
+            before = tree(client, "/saved")
+            ok(cell.root("backup", backup))
+            for _ in range(20):
+                client.ok(zk.create("/lost-", kind=zk.SEQUENTIAL))
+        replica.kill()
+        replica.wipe()
+        ok(replica.lockd("restore", backup))
+        clock.write_bytes(bytes(16))
+        replica.start(under=("env", f"LOCKD_TEST_CLOCK={clock}",
+                             f"LD_PRELOAD={LOCKD.parents[1]}/tests/process/paused_clock.so"))
+        cell.master()
+        with zk.Connection(replica.zookeeper) as connection:
+            connection.write(zk.handshake())
+            assert connection.rest() == b"" and replica.status()["closed_ms"] > 0
+        with open(clock, "r+b", buffering=0) as file:
+            for passed_ms in itertools.count(step=200):  # A large jump would count as a pause.
+                os.pwrite(file.fileno(), struct.pack("q", -passed_ms * 10**6), 0)
+                if not replica.status().get("closed_ms"):
+                    break
+        with connect(replica, zxid=client.zxid) as new:
+            assert tree(new, "/saved") == before
+            assert sorted(new.ok(zk.get_children("/"))) == ["saved", "zookeeper"]
+            assert new.ok(zk.create2("/new"))[1].czxid > client.zxid
+            check_kinds_survive(new, "/saved")
+
+
+@case("with little memory, znodes can be read and deleted, but don't grow")
+def _():
+    with Cell(1, zookeeper=True) as cell:
+        replica = cell.start()
+        limit_mib = replica.rss_kib() // 1024 + 48
+        replica.terminate()
+        replica.write_config(memory_limit_mib=limit_mib)
+        with connect(cell.restart_killed()) as client:
+            written = 0
+            while (reply := client.call(zk.create(f"/{written}", LARGE[:250_000]))).error == zk.OK:
+                written += 1
+                assert written < limit_mib * 8
+            assert reply.error == zk.SYSTEM_ERROR and "memory.low" in replica.log(), reply
+            assert client.ok(zk.get_data("/0"))[0] == LARGE[:250_000]
+            for number in range(written):
+                client.ok(zk.delete(f"/{number}"))
+
+
+main()
