@@ -53,7 +53,7 @@ REPLACED = {"uthash.h", "utlist.h", "sys/queue.h", "sys/param.h"}
 
 # Only these files use OpenSSL.
 OPENSSL = ("libclient/shared/tls/*", "tools/lockctl/commands/cert/*",
-           "tools/lockctl/commands/setup/issue.c", "tests/*")
+           "tools/lockctl/commands/setup/issue.c", "lockd/loop/zookeeper/identities.c", "tests/*")
 
 # paths; headers of this tree that they may include; system headers
 TABLE = (
