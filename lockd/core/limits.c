@@ -62,6 +62,7 @@ struct refused {
     uint64_t requests;
     uint64_t per_second;
     enum limits_kind kind;
+    bool delayed;
     uint8_t size;
     uint8_t principal[LEASE_PRINCIPAL_MAX];
 };
@@ -369,6 +370,38 @@ bool limits_admit(struct limits *l, uint64_t now_ms, const struct limits_request
     return false;
 }
 
+bool limits_reserve(struct limits *l, uint64_t now_ms, struct bytes principal, size_t bytes,
+                    struct limits_refusal *ret_delay)
+{
+    const uint64_t now_ns = now_ms * MS_NS;
+    struct account *a = account_of(l, principal, now_ns);
+    if (a == NULL) {
+        return true;
+    }
+    for (enum limits_kind kind = 0; kind < LIMITS_KINDS; kind++) {
+        a->full_ns[kind] = min_of(a->full_ns[kind], now_ns + BURST_NS + LIMITS_PERIOD_MS * MS_NS);
+    }
+    const uint64_t requests_ns = enough_at_ns(a, LIMITS_REQUESTS, 1, now_ns);
+    const uint64_t bytes_ns = enough_at_ns(a, LIMITS_BYTES, bytes, now_ns);
+    const uint64_t enough_ns = max_of(requests_ns, bytes_ns);
+    accept(a, bytes, now_ns);
+    if (enough_ns <= now_ns) {
+        return true;
+    }
+    const enum limits_kind kind = bytes_ns > requests_ns ? LIMITS_BYTES : LIMITS_REQUESTS;
+    update_period(l, now_ms);
+    const bool report = count_refusal(l, a, kind);
+    l->now.refused[a->reported].delayed = true;
+    *ret_delay = (struct limits_refusal){
+        .kind = kind,
+        .per_second = a->per_second[kind],
+        .retry_ms = (enough_ns - now_ns + MS_NS - 1) / MS_NS,
+        .report = report,
+        .before = report ? refused_before(l, a) : 0,
+    };
+    return false;
+}
+
 void limits_replied(struct limits *l, uint64_t now_ms, struct bytes principal,
                     enum operation op, size_t bytes)
 {
@@ -396,6 +429,7 @@ bool limits_refused(struct limits *l, uint64_t now_ms, uint32_t at,
     *ret_refused = (struct limits_refused){.principal = bytes_of(r->principal, r->size),
                                            .kind = r->kind,
                                            .per_second = r->per_second,
-                                           .requests = r->requests};
+                                           .requests = r->requests,
+                                           .delayed = r->delayed};
     return true;
 }

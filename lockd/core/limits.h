@@ -64,6 +64,7 @@ struct limits_refused {
     enum limits_kind kind;
     uint64_t per_second;
     uint64_t requests; /* Requests that were refused within a period. */
+    bool delayed;      /* They were only delayed, by limits_reserve(). */
 };
 
 struct limits;
@@ -76,6 +77,12 @@ struct limits *limits_init(void *memory, const struct limits_rule *rules, uint32
  * `now_ms` must never decrease. */
 bool limits_admit(struct limits *l, uint64_t now_ms, const struct limits_request *request,
                   struct limits_refusal *ret_refusal);
+
+/* For a client that can't be refused: counts the request in any case, and sets `retry_ms` to its
+ * delay, or returns true if it needs none.  A bucket owes at most LIMITS_PERIOD_MS, because the
+ * caller may shorten delays.  Requests are served in the order of the calls. */
+bool limits_reserve(struct limits *l, uint64_t now_ms, struct bytes principal, size_t bytes,
+                    struct limits_refusal *ret_delay);
 
 /* Counts a reply of `bytes` bytes. */
 void limits_replied(struct limits *l, uint64_t now_ms, struct bytes principal,

@@ -259,6 +259,11 @@ bool loop_admit(struct loop *l, uint64_t now_ms, uint64_t client, uint64_t tag,
 void loop_count_reply(struct loop *l, uint64_t now_ms, const char *principal,
                       const struct wire_reply *reply);
 
+/* Logs the refusal if it is to be reported, with `before` under the key `count_name`. */
+struct limits_refusal;
+void loop_log_limit(const char *principal, const struct limits_refusal *refusal,
+                    const char *count_name);
+
 /* Which principals were refused lately; like loop_warning(), which includes these. */
 const char *loop_limits_warning(const struct loop *l, uint32_t at);
 

@@ -9,6 +9,7 @@
 #include "lockd/loop/internal.h"
 
 #include "lockd/core/limits.h"
+#include "lockd/core/znode/zookeeper.h"
 #include "lockd/os/clock.h"
 #include "lockd/os/trace.h"
 
@@ -60,6 +61,9 @@ bool loop_open_limits(struct loop *l)
         return false;
     }
     l->limits->limits = limits_init(memory, rules, config->limits_count);
+    if (LOCKD_ZOOKEEPER && config->zookeeper.listen[0] != '\0') {
+        zookeeper_set_limits(l->service, l->limits->limits, ZK_TEXT(CONFIG_ZOOKEEPER_PRINCIPAL));
+    }
     return true;
 }
 
@@ -102,6 +106,18 @@ static size_t reply_bytes(const struct wire_reply *r)
 
 /* ----------------------------------------------------------------- requests */
 
+void loop_log_limit(const char *principal, const struct limits_refusal *refusal,
+                    const char *count_name)
+{
+    if (refusal->report) {
+        trace_event(
+            TRACE_WARN, "limit.reached", trace_text("principal", principal),
+            trace_number(refusal->kind == LIMITS_BYTES ? "bytes_per_s" : "requests_per_s",
+                         refusal->per_second),
+            trace_number(count_name, refusal->before));
+    }
+}
+
 static void refuse(struct loop *l, uint64_t client, uint64_t tag, const char *principal,
                    enum operation method, const struct limits_refusal *refusal)
 {
@@ -115,13 +131,7 @@ static void refuse(struct loop *l, uint64_t client, uint64_t tag, const char *pr
                                .message = {.data = message, .size = strlen(message)},
                                .retry_ms = refusal->retry_ms};
     loop_reply(l, client, tag, &reply);
-    if (refusal->report) {
-        trace_event(
-            TRACE_WARN, "limit.reached", trace_text("principal", principal),
-            trace_number(refusal->kind == LIMITS_BYTES ? "bytes_per_s" : "requests_per_s",
-                         refusal->per_second),
-            trace_number("refused_before", refusal->before));
-    }
+    loop_log_limit(principal, refusal, "refused_before");
 }
 
 bool loop_admit(struct loop *l, uint64_t now_ms, uint64_t client, uint64_t tag,
@@ -163,9 +173,9 @@ const char *loop_limits_warning(const struct loop *l, uint32_t at)
     char *text = l->limits->warnings[at];
     snprintf(text, TEXT_MAX,
              "the principal \"%.*s\" is at its limit of %" PRIu64 " %s a second: %" PRIu64
-             " requests were refused within %d s",
+             " requests were %s within %d s",
              (int)refused.principal.size, (const char *)refused.principal.data,
              refused.per_second, unit_of(refused.kind), refused.requests,
-             LIMITS_PERIOD_MS / 1000);
+             refused.delayed ? "delayed" : "refused", LIMITS_PERIOD_MS / 1000);
     return text;
 }

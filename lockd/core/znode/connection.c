@@ -147,7 +147,6 @@ struct zk_queued *zk_enqueue(struct service *s, struct zk_connection *c,
     struct zk_queued *q = table_new(s, 1, sizeof *q + stored);
     *q = (struct zk_queued){
         .tag = request->tag,
-        .not_before_ms = request->not_before_ms,
         .size = (uint32_t)request->packet.size,
         .proven_size = request->proven.data == NULL ? UINT32_MAX : (uint32_t)request->proven.size,
         .stored = (uint32_t)stored,
@@ -212,8 +211,10 @@ void zk_reply_end(struct service *s, struct zk_connection *c, const struct write
     struct zookeeper *z = s->zookeeper;
     answer.client = c->client;
     answer.session = c->session == NULL ? 0 : c->session->id;
-    answer.size = (uint32_t)w->size;
-    if (s->config.zookeeper_replies && zk_is(answer.type, ZK_WRITES)) {
+    answer.zxid = znode_counts(s->state).zxid;
+    zk_count_reply(s, answer.type, w->size);
+    if (s->config.zookeeper_replies &&
+        (zk_is(answer.type, ZK_WRITES) || answer.type == ZK_MULTI_READ)) {
         answer.reply = keep_copy(s, bytes_of(w->data, w->size));
     }
     z->answers = table_grow(s, z->answers, z->output.answers_count, &z->answers_capacity,

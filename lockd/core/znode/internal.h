@@ -5,6 +5,7 @@
  *     connection.c  connections, and their output
  *     session.c     handshakes, leases, and the end of sessions
  *     serve.c       the requests of a connection, in their order
+ *     limits.c      delays requests beyond the rate limits
  *     watches.c     watches and events
  *     turn.c        the hooks of a turn, and the sweep
  */
@@ -24,7 +25,6 @@ enum {
 struct zk_queued {
     struct zk_queued *next;
     uint64_t tag;
-    uint64_t not_before_ms;
     uint32_t size;        /* Of the packet. */
     uint32_t proven_size; /* UINT32_MAX: `proven.data` was NULL. */
     uint32_t stored;      /* Bytes below; 0 for a write that never had to wait. */
@@ -69,6 +69,7 @@ struct zk_connection {
     /* The queue: first the requests whose commands are in the log, then those from `waiting` on. */
     struct zk_queued *first, *last, *waiting;
     size_t queued_bytes;
+    uint64_t not_before_ms; /* When the limits admit the next request; 0: it isn't counted yet. */
     uint64_t resume_ms; /* While it is in zookeeper.delayed. */
     bool slow;          /* See service_slow(). */
     bool is_syncing;    /* `waiting` is a ZK_SYNC for which a round was requested. */
@@ -103,6 +104,9 @@ struct zookeeper {
     uint64_t recursive_count;
     uint64_t event_number;
     struct znode_observer observer;
+
+    struct limits *limits; /* NULL: there are none. */
+    struct bytes principal;
 
     uint64_t sweep_ms; /* When the next sweep may be proposed; UINT64_MAX: one is in the log. */
 
@@ -182,6 +186,13 @@ void zk_serve_ready(struct service *s);
 /* Answers the first request of the queue, whose command was applied. */
 void zk_answer_command(struct service *s, struct zk_connection *c,
                        const struct lease_command *command, const struct lease_result *result);
+
+/* ---------------------------------------------------------------- limits.c */
+
+/* Counts the connection's next request, unless that is done, and returns when it may be executed.
+ * Zero `not_before_ms` when it has been. */
+uint64_t zk_admit(struct service *s, struct zk_connection *c, int32_t type, size_t size);
+void zk_count_reply(struct service *s, int32_t type, size_t size);
 
 /* --------------------------------------------------------------- watches.c */
 

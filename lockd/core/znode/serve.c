@@ -68,6 +68,7 @@ static enum progress queue_command(struct service *s, struct zk_connection *c,
         return WAITS;
     }
     c->state = command->type == LEASE_CMD_SESSION_CLOSE ? ZK_CLOSING : c->state;
+    c->not_before_ms = 0;
     return QUEUED;
 }
 
@@ -190,11 +191,11 @@ static enum progress serve(struct service *s, struct zk_connection *c,
     if (c->state != ZK_SERVING || s->closing) {
         return WAITS;
     }
-    if (request->not_before_ms > s->now_ms) {
-        delay(s, c, request->not_before_ms);
+    enum zk_error error = zk_request_decode(request->packet, &q);
+    if (zk_admit(s, c, q.type, request->packet.size) > s->now_ms) {
+        delay(s, c, c->not_before_ms);
         return WAITS;
     }
-    enum zk_error error = zk_request_decode(request->packet, &q);
     if (error == ZK_OK && zk_is(q.type, ZK_WRITES)) {
         if (!lacks_space(s, &q)) {
             return queue_command(s, c,
@@ -212,6 +213,7 @@ static enum progress serve(struct service *s, struct zk_connection *c,
         return queue_command(s, c,
                              &(struct lease_command){.type = LEASE_CMD_SESSION_CLOSE, .request = 1});
     }
+    c->not_before_ms = 0;
     answer(s, c, request, &q, error);
     return ANSWERED;
 }
@@ -246,7 +248,6 @@ static void serve_queue(struct service *s, struct zk_connection *c)
             .packet = bytes_of(q->bytes, q->size),
             .proven = q->proven_size == UINT32_MAX ? bytes_of(NULL, 0)
                                                    : bytes_of(q->bytes + q->size, q->proven_size),
-            .not_before_ms = q->not_before_ms,
         };
         progress = serve(s, c, &request);
         if (progress == QUEUED) {

@@ -12,6 +12,7 @@
 #define LOCKD_CORE_ZNODE_ZOOKEEPER_H
 
 #include "lease/znode/znode.h"
+#include "lockd/core/limits.h"
 #include "lockd/core/service.h"
 
 enum {
@@ -30,7 +31,6 @@ struct zookeeper_request {
     /* The encoded identities that the handshake or a ZK_AUTH proves.  A ZK_AUTH fails if `data` is
      * NULL, so the core never looks at a password. */
     struct bytes proven;
-    uint64_t not_before_ms; /* A rate limit delays the request until then. */
 };
 
 /* What the client gets if it requests a new session. */
@@ -45,6 +45,10 @@ struct zookeeper_offer {
 void zookeeper_connect(struct service *s, uint64_t now_ms, const struct zookeeper_request *request,
                        const struct zookeeper_offer *offer);
 void zookeeper_request(struct service *s, uint64_t now_ms, const struct zookeeper_request *request);
+
+/* From now on requests count against the limits of `principal`, and are delayed beyond them.  Both
+ * arguments are borrowed until the last turn. */
+void zookeeper_set_limits(struct service *s, struct limits *limits, struct bytes principal);
 
 /* Output for one connection. */
 struct zookeeper_send {
@@ -67,15 +71,16 @@ struct zookeeper_answer {
     uint64_t session; /* 0: the client has none. */
     int32_t type;
     enum zk_error error;
-    uint32_t size;      /* Of the reply. */
-    struct bytes reply; /* Of a write, with `zookeeper_replies`; otherwise empty. */
+    int64_t zxid;       /* As in the reply. */
+    struct bytes reply; /* Of a write or a multiRead, with `zookeeper_replies`; otherwise empty. */
 };
 
 struct zookeeper_output {
     const struct zookeeper_send *sends;
     const struct zookeeper_answer *answers;
     uint32_t sends_count, answers_count;
-    uint32_t events; /* The number of events that this turn has caused. */
+    uint32_t events;             /* The number of events that this turn has caused. */
+    struct limits_refusal limit; /* To be logged if `report` is set. */
 };
 
 /* What this replica serves now. */

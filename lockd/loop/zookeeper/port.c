@@ -94,6 +94,7 @@ static void log_refusal(struct loop *l, uint64_t now_ms, const char *reason)
 
 void loop_send_packets(struct loop *l, uint64_t now_ms, const struct zookeeper_output *out)
 {
+    loop_log_limit(CONFIG_ZOOKEEPER_PRINCIPAL, &out->limit, "delayed_before");
     meter_zk_events(&l->meter, out->events);
     for (uint32_t i = 0; i < out->answers_count; i++) {
         const struct zookeeper_answer *answer = &out->answers[i];

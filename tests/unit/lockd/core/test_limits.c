@@ -353,6 +353,25 @@ static void test_few_principals_are_reported(void **state)
     free(l);
 }
 
+static void test_reservations_are_served_in_order_and_owe_a_period_at_most(void **state)
+{
+    (void)state;
+    enum { RATE = 10 };
+    struct limits *l = limit_all(RATE, 0);
+    struct limits_refusal delay;
+    for (uint32_t i = 0; i < RATE; i++) {
+        assert_true(limits_reserve(l, START_MS, text("a"), 1, &delay));
+    }
+    for (uint64_t i = 1; i <= 1000; i++) {
+        const uint64_t due_ms = i * SECOND / RATE, longest_ms = LIMITS_PERIOD_MS + SECOND / RATE;
+        assert_false(limits_reserve(l, START_MS, text("a"), 1, &delay));
+        assert_int_equal(delay.retry_ms, due_ms < longest_ms ? due_ms : longest_ms);
+        assert_int_equal(delay.report, i == 1);
+    }
+    assert_true(limits_reserve(l, START_MS + LIMITS_PERIOD_MS + SECOND, text("a"), 1, &delay));
+    free(l);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -365,6 +384,7 @@ int main(void)
         cmocka_unit_test(test_principals_come_and_go),
         cmocka_unit_test(test_refusals_are_reported_once_a_period),
         cmocka_unit_test(test_few_principals_are_reported),
+        cmocka_unit_test(test_reservations_are_served_in_order_and_owe_a_period_at_most),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
