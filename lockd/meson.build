@@ -70,6 +70,7 @@ views_lib = static_library('views',
 # The shell around them: whatever touches a socket, a clock or the configuration.
 shell_lib = static_library('shell',
   'audit/audit.c', 'audit/file.c', 'audit/line.c', 'audit/twophase.c', 'audit/writer.c',
+  'audit/zookeeper.c',
   'boot/boot.c', 'boot/commands.c', 'boot/founding.c', 'boot/owner.c', 'boot/paths.c',
   'boot/recover.c', 'boot/salvage.c',
   'cells/route.c', 'cells/routes.c',

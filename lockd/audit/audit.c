@@ -10,6 +10,7 @@
 #include "libclient/shared/wire/text.h"
 #include "lockd/audit/line.h"
 #include "lockd/audit/writer.h"
+#include "lockd/audit/zookeeper.h"
 #include "lockd/os/clock.h"
 #include "lockd/os/trace.h"
 #include "paxos/base/hash.h"
@@ -32,7 +33,10 @@ struct audited_client {
     struct hash_link link; /* In audit.clients. */
     uint64_t number;
     struct list requests;
-    uint64_t backup; /* The slot of the last snapshot that it has copied. */
+    union {
+        uint64_t backup;  /* The slot of the last snapshot that it has copied. */
+        uint64_t session; /* Of a ZooKeeper client. */
+    };
     char from[FROM_MAX];
     uint16_t via;
 };
@@ -47,7 +51,8 @@ struct request {
     /* As in struct audit_entry. */
     uint64_t session, token, if_generation, if_instance;
     uint8_t method, mode, scope;
-    bool ignored; /* It gets no line, and none is missing. */
+    bool ignored;   /* It gets no line, and none is missing. */
+    bool is_packet; /* Its elements are a summary of zookeeper.h. */
     uint16_t principal_size, name_size, details_size; /* The first one with its NUL. */
     uint32_t elements_size;
     char text[]; /* These three, then the conditions and operations of a transaction. */
@@ -204,7 +209,7 @@ static void write_line(struct audit *a, const struct audited_client *from,
     a->lines_count++;
     const size_t before = a->lines.size;
     audit_print(&a->lines, a->cell, entry);
-    assert(a->lines.size - before <= AUDIT_LINE_MAX);
+    assert(a->lines.size - before <= AUDIT_LINE_MAX + 6 * entry->path.size);
     if (a->lines.size >= BATCH) {
         audit_flush(a);
     }
@@ -310,6 +315,27 @@ static void write_txn(struct audit *a, const struct audited_client *from, const 
     }
 }
 
+struct packet_lines {
+    struct audit *a;
+    const struct audited_client *from;
+};
+
+static void write_packet_line(void *context, struct audit_entry *entry)
+{
+    const struct packet_lines *lines = context;
+    write_line(lines->a, lines->from, entry);
+}
+
+static void write_packet(struct audit *a, const struct request *r,
+                         const struct audit_zk_reply *reply)
+{
+    const struct audit_zk_output out = {.write = write_packet_line,
+                                        .context = &(struct packet_lines){a, r->client},
+                                        .reads = a->config->audit.reads,
+                                        .session = r->client->session};
+    audit_zk_write(&out, bytes_of(r->text + r->principal_size, r->elements_size), reply);
+}
+
 void audit_flush(struct audit *a)
 {
     if (a == NULL || a->lines_count == 0) {
@@ -363,7 +389,9 @@ void audit_disconnected(struct audit *a, uint64_t client)
     }
     while (!list_empty(&c->requests)) {
         struct request *r = LIST_ELEMENT(c->requests.next, struct request, of_client);
-        if (!r->ignored && operation_is(r->method, OP_IS_COMMAND | OP_IS_ADMIN)) {
+        if (r->is_packet) {
+            write_packet(a, r, /* reply= */ NULL);
+        } else if (!r->ignored && operation_is(r->method, OP_IS_COMMAND | OP_IS_ADMIN)) {
             struct audit_entry entry = entry_of(r);
             entry.result = "disconnected";
             if (r->method == OP_NODE_TXN) {
@@ -527,6 +555,42 @@ void audit_reply(struct audit *a, uint64_t client, uint64_t tag, const struct wi
         }
         forget_request(a, r);
         r = reply->method == OP_WATCH_ADD ? find_request(a, client, tag) : NULL;
+    }
+}
+
+void audit_zk_request(struct audit *a, uint64_t client, uint64_t tag, struct bytes packet,
+                      bool is_handshake)
+{
+    static const struct wire_request none = {.method = OP_NONE};
+    struct audited_client *c = a == NULL ? NULL : find_client(a, client);
+    if (c == NULL) {
+        return;
+    }
+    a->details.size = a->elements.size = 0;
+    a->elements.failed = false;
+    if (audit_zk_summarize(&a->elements, packet, is_handshake) && !a->elements.failed) {
+        struct request *r = remember(a, c, tag, /* principal= */ "", &none, /* watch= */ NULL);
+        if (r != NULL) {
+            r->is_packet = true;
+        }
+    }
+}
+
+void audit_zk_reply(struct audit *a, uint64_t client, uint64_t tag,
+                    const struct audit_zk_reply *reply)
+{
+    struct audited_client *c = a == NULL || reply->type == ZK_PING ? NULL : find_client(a, client);
+    if (c == NULL) {
+        return;
+    }
+    struct request *r = find_request(a, client, tag);
+    c->session = reply->session != 0 ? reply->session : c->session;
+    if (r != NULL) {
+        write_packet(a, r, reply);
+        forget_request(a, r);
+    } else {
+        a->dropped += a->config->audit.reads || reply->error != ZK_OK ||
+                      !zk_is(reply->type, ZK_READS);
     }
 }
 

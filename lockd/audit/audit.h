@@ -17,6 +17,7 @@
 #ifndef LOCKD_AUDIT_AUDIT_H
 #define LOCKD_AUDIT_AUDIT_H
 
+#include "lease/znode/protocol.h"
 #include "libclient/shared/wire/wire.h"
 #include "lockd/config/config.h"
 
@@ -70,6 +71,21 @@ void audit_ignore(struct audit *a, uint64_t client, uint64_t tag,
                   const struct wire_request *request);
 void audit_reply(struct audit *a, uint64_t client, uint64_t tag,
                  const struct wire_reply *reply);
+
+/* The reply to a packet of a ZooKeeper client. */
+struct audit_zk_reply {
+    uint64_t session; /* 0: the client has none. */
+    int32_t type;
+    enum zk_error error;
+    int64_t zxid;
+    struct bytes packet; /* Needed only for writes and multiRead. */
+};
+
+/* Like audit_request() and audit_reply(), for a ZooKeeper client. */
+void audit_zk_request(struct audit *a, uint64_t client, uint64_t tag, struct bytes packet,
+                      bool is_handshake);
+void audit_zk_reply(struct audit *a, uint64_t client, uint64_t tag,
+                    const struct audit_zk_reply *reply);
 
 /* A line from the client was refused before it became a request.  `method` is OP_NONE if the
  * line names none. */

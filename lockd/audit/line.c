@@ -41,6 +41,18 @@ static void print_session(struct wire_buffer *b, uint64_t session)
     wire_put_hex(b, session);
 }
 
+static void print_znode_request(struct wire_buffer *b, const struct audit_entry *e)
+{
+    PUT_STRING(b, "method", wire_word(e->zk_method));
+    if (e->zk_op != NULL) {
+        PUT_NUMBER(b, "place", e->index);
+        PUT_STRING(b, "op", wire_word(e->zk_op));
+    }
+    if (e->path.size > 0) {
+        PUT_STRING(b, "path", e->path);
+    }
+}
+
 void audit_print(struct wire_buffer *b, const char *cell, const struct audit_entry *e)
 {
     WIRE_PUT(b, "{\"time\":\"");
@@ -56,6 +68,9 @@ void audit_print(struct wire_buffer *b, const char *cell, const struct audit_ent
     }
     if (e->method != OP_NONE) {
         PUT_STRING(b, "method", wire_word(operation_name(e->method)));
+    }
+    if (e->zk_method != NULL) {
+        print_znode_request(b, e);
     }
     if (e->name.size > 0) {
         char name[AUDIT_NAME_MAX];
@@ -76,6 +91,9 @@ void audit_print(struct wire_buffer *b, const char *cell, const struct audit_ent
     }
     if (e->revision != 0) {
         PUT_NUMBER(b, "revision", e->revision);
+    }
+    if (e->zxid != 0) {
+        PUT_NUMBER(b, "zxid", e->zxid);
     }
     if (e->if_generation != WIRE_ANY) {
         PUT_NUMBER(b, "if_generation", e->if_generation);

@@ -18,6 +18,7 @@ enum {
     AUDIT_NAME_MAX = sizeof "/ls//" + STORE_CELL_MAX + LEASE_PATH_MAX, /* With a NUL. */
     /* Bytes of a line: the line of a guarded write has two names, and each byte may take six. */
     AUDIT_LINE_MAX = 16 * 1024,
+    AUDIT_PATH_MAX = 64 * 1024, /* Of a znode.  Its line may be longer by six times the path. */
 };
 
 /* What is "" or 0, and conditions that are WIRE_ANY, are not printed. */
@@ -40,6 +41,11 @@ struct audit_entry {
     const char *section; /* NULL: none. */
     uint32_t index;
     enum operation op;
+    /* For a ZooKeeper client: the request's type, that of the multi's operation at `index`, the
+     * znode, and the zxid of the reply. */
+    const char *zk_method, *zk_op; /* NULL: none. */
+    struct wire_text path;
+    uint64_t zxid;
     struct wire_text details; /* From audit_print_details(). */
     const char *verdict;      /* GROUP_ORDER: why the cell didn't execute it; NULL: it did. */
     uint64_t dropped;         /* So many lines are missing before this one. */

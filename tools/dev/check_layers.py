@@ -107,7 +107,8 @@ TABLE = (
      Only(FIVE | {"stdio.h"})),
     ("lockd/audit/*",
      ["lockd/audit/*", *DAEMON, "lease/api/*", "libclient/shared/wire/wire.h",
-      "libclient/shared/wire/text.h", "libclient/shared/tls/secret.h", "paxos/base/*"],
+      "libclient/shared/wire/text.h", "libclient/shared/tls/secret.h", "paxos/base/*",
+      "lease/znode/protocol.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h"} | SOCKETS)),
     # The web console's pages do no I/O.
     ("lockd/http/page/*",

@@ -68,16 +68,18 @@ void loop_on_packet(void *context, uint64_t now_ms, uint64_t client,
     struct loop *l = context;
     const struct zookeeper_request request = {
         .client = client, .tag = meter_stamp(packet->number, l->now_us), .packet = packet->bytes};
+    if (packet->kind != CONN_WORD) {
+        meter_zk_request(&l->meter);
+        audit_zk_request(l->audit, client, request.tag, packet->bytes, packet->kind == CONN_HELLO);
+    }
     switch (packet->kind) {
     case CONN_WORD:
         take_word(l, client, packet);
         return;
     case CONN_HELLO:
-        meter_zk_request(&l->meter);
         take_hello(l, now_ms, request, packet->peer);
         return;
     case CONN_REQUEST:
-        meter_zk_request(&l->meter);
         take_request(l, now_ms, request);
         return;
     }
@@ -98,6 +100,12 @@ void loop_send_packets(struct loop *l, uint64_t now_ms, const struct zookeeper_o
     meter_zk_events(&l->meter, out->events);
     for (uint32_t i = 0; i < out->answers_count; i++) {
         const struct zookeeper_answer *answer = &out->answers[i];
+        audit_zk_reply(l->audit, answer->client, answer->tag,
+                       &(struct audit_zk_reply){.session = answer->session,
+                                                .type = answer->type,
+                                                .error = answer->error,
+                                                .zxid = answer->zxid,
+                                                .packet = answer->reply});
         meter_zk_reply(&l->meter, answer->type, answer->error,
                        meter_since_us(answer->tag, l->now_us));
         zookeeper_trace(l, answer);
