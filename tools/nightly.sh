@@ -198,7 +198,11 @@ run_stage() {
             with_plain tools/dev/chaos.sh --workload transfers --tight --steps 48 --seed $seed &&
             with_plain tools/dev/chaos.sh --workload transfers --caches --steps 24 --seed $seed
         ;;
-    zookeeper) with_plain tests/zookeeper/judge.sh java go tooz patroni clickhouse curator ;;
+    zookeeper)
+        with_plain tests/zookeeper/judge.sh java go tooz patroni clickhouse curator &&
+            run tests/zookeeper/differential.py "$plain" --seeds 100 \
+                --first $((FIRST_SEED + number * 100))
+        ;;
     released) with_plain tools/dev/released.sh --tests ;;
     threads) run tools/dev/analyse.sh threads ;;
     valgrind) with_plain tools/dev/analyse.sh --build "$plain" valgrind ;;

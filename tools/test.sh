@@ -89,6 +89,8 @@ native_clients() {
 zookeeper_clients() {
     named_case "zookeeper: kazoo's own tests pass with a cell of three replicas" \
         env LOCKD_BUILD=build tests/zookeeper/judge.sh kazoo
+    named_case "zookeeper: random requests get the same answers from ZooKeeper and from a cell" \
+        tests/zookeeper/differential.py build
 }
 
 # What takes all processors.

@@ -9,11 +9,10 @@
 # that names the super user.  The first start creates the store, and later ones continue with it.
 # LOCKD_BUILD is the build's folder, and the log goes to the folder JUDGE_LOGS.
 #
-# The master's lease is long enough for a busy machine.  With JUDGE_MEASURES=1, it is the default.
+# All times and limits are the defaults, unless JUDGE_LEASE_MS sets the master's lease.
 set -eu
 
-settings='"master_lease_ms": 2000,'
-[ -z "${JUDGE_MEASURES:-}" ] || settings=
+settings=${JUDGE_LEASE_MS:+"\"master_lease_ms\": $JUDGE_LEASE_MS,"}
 
 super=
 for word; do

@@ -63,9 +63,10 @@ def run_pytest(files, left_out, only, **environment):
 def kazoo(only):
     without_server = ["test_connection_timeout", "test_invalid_hostname", "test_utils.py"]
     refused_by_lockd = ["TestReconfig", "test_sasl.py", "TestReadOnlyMode"]
+    # These tests run beside others and never retry, so a stall must not depose the master.
     return run_pytest([PYTHON_PACKAGES / "kazoo/tests"], without_server + refused_by_lockd, only,
                       PATH=PATH_WITHOUT_JVM, ZOOKEEPER_CLASSPATH="unused",
-                      ZOOKEEPER_VERSION="3.9.4")
+                      ZOOKEEPER_VERSION="3.9.4", JUDGE_LEASE_MS="5000")
 
 
 def tooz(only):
@@ -160,6 +161,10 @@ def use_external_server(tests):
     base = tests / "test/ClientBase.java"
     source = with_body(base.read_text(), "void startServer(int ", JAVA_START)
     source = with_body(source, "void stopServer(", JAVA_STOP)
+    # A new client waited for its server's JMX bean.  Tests rely on that pause to let the watcher
+    # return from the event of the connection, so wait for exactly that.
+    source = source.replace("JMXEnv.ensureAll(getHexSessionId(zk.getSessionId()));",
+                            "synchronized (watcher) { }")
     source = re.sub(r"(?m)^ *JMXEnv\.\w+\(.*\);$", "", source)
     base.write_text(source[:source.rindex("}")] + "    private Process judged;\n}\n")
 
