@@ -13,6 +13,10 @@ enum { CALM_OPERATOR_PERCENT = 15 };
 
 enum { SLOW_DISK_PERCENT = 10, OLD_PERCENT = 25, FIRST_ADMIN_ONE_IN = 13 };
 
+/* Most upgrades begin at the previous level, and the others at one up to this.  A higher number
+ * changes the seeds that cases.c and the mutants name. */
+enum { OLDER_LEVEL_MAX = PAXOS_LEVEL_FORWARDING };
+
 /* Agents use ephemeral locks in two seeds of seven. */
 enum { ORDERS_OF = 7, ORDERS_FROM = 5 };
 
@@ -206,7 +210,7 @@ void plan_draw_upgrade(struct plan *plan, uint64_t seed)
     }
     plan->old_level = percent(&rng, 60)
                           ? PAXOS_LEVEL_NEWEST - 1
-                          : between(&rng, PAXOS_LEVEL_MIN, PAXOS_LEVEL_NEWEST - 1);
+                          : between(&rng, PAXOS_LEVEL_MIN, OLDER_LEVEL_MAX);
     for (uint32_t i = 0; i < plan->founders; i++) {
         plan->upgrade_us[i] = between(&rng, 4000000, 30000000);
     }
