@@ -241,6 +241,9 @@ static enum zk_error set_acl(struct writing *x, const struct zk_request *q)
     if (error != ZK_OK) {
         return error;
     }
+    if (!bytes_equal(acl, znode_acl_list(node->acl)) && !has_room(x->l, acl.size)) {
+        return ZK_SYSTEM_ERROR;
+    }
     update_set_acl(x->l, node, acl);
     reply_stat(x, node, node->size);
     return ZK_OK;

@@ -336,6 +336,9 @@ void service_paused(struct service *s, uint64_t now_ms)
 {
     service_set_time(s, now_ms);
     levels_paused(s);
+    if (SERVES_ZOOKEEPER(s)) {
+        zookeeper_paused(s);
+    }
 }
 
 bool service_has_lease(const struct service *s, uint64_t now_ms)

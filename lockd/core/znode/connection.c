@@ -236,11 +236,15 @@ static void move_output(struct service *s, struct zk_connection *c)
     c->output = (struct zookeeper_send){.client = c->client};
 }
 
-/* The replies of a closed connection prove nothing, because its client sees the end next. */
+/* A closed connection drops the replies that wait for a round, because its client may receive them
+ * long before the end of the connection. */
 void zk_send_output(struct service *s)
 {
     LIST_FOR_EACH(c, &s->zookeeper->with_output, struct zk_connection, output_at) {
         if (c->state == ZK_CLOSED) {
+            if (c->output.answered > 0 && !zk_may_reply(s, c)) {
+                c->output.packets.size = 0;
+            }
             move_output(s, c);
             zk_connection_free(s, c);
         } else if (c->output.answered == 0 || zk_may_reply(s, c)) {

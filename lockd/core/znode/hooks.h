@@ -17,6 +17,8 @@ void zookeeper_free(struct service *s);
 void zookeeper_begin(struct service *s);
 void zookeeper_lost(struct service *s);
 
+void zookeeper_paused(struct service *s); /* See service_paused(). */
+
 /* In a turn, in this order: before the keeper is asked and commands are proposed; for each command
  * that the master applies, after sessions_applied(); and after all of these.  zookeeper_answer()
  * sets the output's `zookeeper`, and may set its `more`. */

@@ -76,6 +76,7 @@ struct zk_connection {
 
     uint64_t round, asked_ms; /* While it is in zookeeper.confirming. */
     uint64_t confirmed_ms;    /* This replica was the master at this time or later. */
+    bool is_over;             /* Its last reply reports that the session has ended. */
     bool holds_lease;         /* The keeper doesn't expire the session. */
 
     struct list watches;

@@ -16,6 +16,7 @@ enum {
     READ_ROOM = 256,  /* The room for the first attempt to write a reply. */
     READ_GROWTH = 4,  /* The factor between attempts. */
     REQUEST_HEAD = 8, /* The xid and the type. */
+    COMMAND_HEAD_MAX = 64, /* What a command has besides its identities and its packet. */
 };
 
 enum progress { WAITS, QUEUED, ANSWERED };
@@ -47,6 +48,12 @@ static unsigned forbidden_by(const struct zk_request *q)
     return zk_is(q->type, ZK_CREATES) || q->type == ZK_SET_DATA || q->type == ZK_SET_ACL
                ? PAXOS_DISK_LOW | PAXOS_MEMORY_LOW
                : 0;
+}
+
+/* A command that is larger than the whole queue would wait forever. */
+static bool fits_queue(const struct service *s, const struct zk_connection *c, struct bytes packet)
+{
+    return COMMAND_HEAD_MAX + c->identities_size + packet.size <= s->config.queue_bytes_max;
 }
 
 static bool lacks_space(const struct service *s, const struct zk_request *q)
@@ -83,6 +90,7 @@ void zk_answer_command(struct service *s, struct zk_connection *c,
     struct zookeeper_answer answer = {.tag = first->tag, .type = (int32_t)read_u32(&request)};
     struct writer w;
     if (closes) {
+        c->is_over = true;
         w = begin_reply(s, c, xid, ZK_OK, /* room= */ 0);
     } else {
         struct reader reply = reader_over(result->znode_reply);
@@ -116,6 +124,7 @@ static struct writer read_into_reply(struct service *s, struct zk_connection *c,
             return error == ZK_OK ? w : begin_reply(s, c, q->xid, error, /* room= */ 0);
         }
         tried = w.capacity;
+        s->zookeeper->turn_bytes += w.size; /* Or short errors could hide seconds of copying. */
         room = min_of(READ_GROWTH * tried, ZOOKEEPER_REPLY_MAX);
     }
     return begin_reply(s, c, q->xid, *ret_error, /* room= */ 0);
@@ -197,7 +206,7 @@ static enum progress serve(struct service *s, struct zk_connection *c,
         return WAITS;
     }
     if (error == ZK_OK && zk_is(q.type, ZK_WRITES)) {
-        if (!lacks_space(s, &q)) {
+        if (!lacks_space(s, &q) && fits_queue(s, c, request->packet)) {
             return queue_command(s, c,
                                  &(struct lease_command){.type = LEASE_CMD_ZNODE,
                                                          .packet = request->packet,

@@ -116,6 +116,7 @@ static void answer_hello(struct service *s, struct zk_connection *c)
         write_u8(&w, false);
     }
     c->state = ZK_SERVING;
+    c->is_over = !lives;
     const struct zookeeper_answer answer = {
         .tag = c->hello_tag, .type = ZK_CONNECT, .error = lives ? ZK_OK : ZK_SESSION_EXPIRED};
     zk_reply_end(s, c, &w, answer, c->hello_size);
@@ -234,7 +235,18 @@ void zk_renew_if_due(struct service *s, struct zk_connection *c)
 
 bool zk_may_reply(const struct service *s, const struct zk_connection *c)
 {
-    return s->now_ms - c->confirmed_ms < c->timeout_ms / 3;
+    return s->now_ms - c->confirmed_ms < c->timeout_ms / 3 || c->is_over;
+}
+
+/* The clock doesn't show how old the rounds are, so none of them counts. */
+void zookeeper_paused(struct service *s)
+{
+    LIST_FOR_EACH(c, &s->zookeeper->all, struct zk_connection, all_at) {
+        c->confirmed_ms = s->now_ms - c->timeout_ms;
+        if (list_linked(&c->round_at)) {
+            zk_request_round(s, c);
+        }
+    }
 }
 
 void zk_request_round(struct service *s, struct zk_connection *c)

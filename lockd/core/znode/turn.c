@@ -126,6 +126,9 @@ void zookeeper_propose(struct service *s)
 void zookeeper_applied(struct service *s, const struct lease_at *at,
                        const struct lease_command *command, const struct lease_result *result)
 {
+    if (at->epoch != s->epoch) {
+        return; /* A successor's command: this mastership is about to end. */
+    }
     if (is_sweep(command)) {
         const bool is_unfinished = (uint64_t)znode_due_ms(s->state) <= at->wall_ms;
         s->zookeeper->sweep_ms = s->now_ms + (is_unfinished ? 0 : ZOOKEEPER_SWEEP_MS);
