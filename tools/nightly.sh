@@ -37,7 +37,7 @@ readonly FIRST_SEED=1000000 SLICE_SECONDS_MAX=7200
 readonly STAGES=(daemon:1 libraries:1 lite:4 full:2 asan:1 full-asan:1 group:20 group-calm:1
     group-asan:1 sweep:1 shares:1 mutants:1 models:1 fuzz:1 chaos:1 group-chaos:1 released:1
     threads:1 valgrind:1 clang:1 analyser:1 musl:1 aarch64:1 coverage:1 browser:1 alerts:1
-    hostile:1 slow-parts:1 languages:1 zookeeper:1)
+    hostile:1 slow-parts:1 languages:1 zookeeper:1 zookeeper-sim:1)
 
 usage() {
     sed -n '4,18s/^# \{0,1\}//p' "${BASH_SOURCE[0]}"
@@ -177,6 +177,7 @@ run_stage() {
     group) simulate plain 1000 --group --require-sometimes ;;
     group-calm) simulate plain 100 --group --profile calm ;;
     group-asan) simulate asan 30 --group ;;
+    zookeeper-sim) simulate plain 5000 --zookeeper --require-sometimes ;;
     # A replica that dies restarts only after the others have continued without it.
     sweep) with_plain "$plain/tests/sim/locksim" --sweep --later --jobs "$jobs" ;;
     shares) with_plain "$plain/tests/unit/test_lease_twophase_model" 600000 $seed ;;

@@ -118,6 +118,10 @@ compute() {
         "$locksim" --group --profile calm --seeds 1-6 --jobs "$jobs"
     named_case "simulator: groups 5,001 and 5,002 pass under ASan and UBSan" \
         "$locksim_asan" --group --seeds 5001-5002 --jobs "$jobs"
+    named_case "simulator: seeds 1 to 400 pass with ZooKeeper's clients, and meet all they must" \
+        "$locksim" --zookeeper --seeds 1-400 --jobs "$jobs" --require-sometimes
+    named_case "simulator: 20 more seeds pass with ZooKeeper's clients under ASan and UBSan" \
+        "$locksim_asan" --zookeeper --seeds 5001-5020 --jobs "$jobs"
     named_case "scaling: N cells have at least 90 % of N times the throughput of one" \
         "$locksim" --scaling
     named_case "rounds: a transaction between cells takes two, and no client starves" \

@@ -66,6 +66,7 @@ enum option_key {
     OPTION_GROUP,
     OPTION_SCALING,
     OPTION_ROUNDS,
+    OPTION_ZOOKEEPER,
 };
 
 /* The hidden aliases are abbreviations that a release accepted, and that fit a later option too. */
@@ -79,6 +80,7 @@ static const struct argp_option option_table[] = {
     {"full", OPTION_FULL, NULL, 0, "Use real stores, on simulated disks that fail", 0},
     {"f", 0, NULL, OPTION_ALIAS | OPTION_HIDDEN, NULL, 0},
     {"group", OPTION_GROUP, NULL, 0, "Simulate groups of cells, whose directories move", 0},
+    {"zookeeper", OPTION_ZOOKEEPER, NULL, 0, "Simulate clients of ZooKeeper's protocol", 0},
     {"trace", OPTION_TRACE, NULL, 0, "Print one line for each event", 0},
     {"jobs", OPTION_JOBS, "N", 0, "Processes (default: 2)", 0},
     {"profile", OPTION_PROFILE, "NAME", 0,
@@ -179,6 +181,21 @@ static void parse_profile(const char *name, struct options *o, struct argp_state
     }
 }
 
+static void check_kind_of_run(const struct options *o, struct argp_state *state)
+{
+    const struct run_options *run = &o->pool.run;
+    if (run->group && run->zookeeper) {
+        argp_error(state, "--zookeeper can't be combined with --group");
+    }
+    if ((run->group || run->zookeeper) && (run->full || run->profile == PROFILE_LOSE ||
+                                           run->blind || o->table || o->exhaustive_run != NULL)) {
+        argp_error(state,
+                   "%s can't be combined with --full, --profile lose, --blind, "
+                   "--table or exhaustive runs",
+                   run->group ? "--group" : "--zookeeper");
+    }
+}
+
 static error_t parse_exhaustive(int key, const char *argument, struct options *o,
                                 struct argp_state *state)
 {
@@ -220,11 +237,7 @@ static error_t parse_exhaustive(int key, const char *argument, struct options *o
         o->sweep.later = true;
         break;
     case ARGP_KEY_END:
-        if (o->pool.run.group && (o->pool.run.full || o->pool.run.profile == PROFILE_LOSE ||
-                                  o->pool.run.blind || o->table || o->exhaustive_run != NULL)) {
-            argp_error(state, "--group can't be combined with --full, --profile lose, --blind, "
-                              "--table or exhaustive runs");
-        }
+        check_kind_of_run(o, state);
         if (o->sweep.one && o->exhaustive_run != digraphs_run && o->sweep.scenario == 0) {
             argp_error(state, "--point needs --scenario");
         }
@@ -301,6 +314,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case OPTION_GROUP:
         o->pool.run.group = true;
         break;
+    case OPTION_ZOOKEEPER:
+        o->pool.run.zookeeper = true;
+        break;
     case OPTION_SCALING:
         o->scaling = true;
         break;
@@ -347,8 +363,9 @@ static const char *const profile_options[] = {
 static const char *replay_command(const char *program, const struct options *o, char *text,
                                   size_t size)
 {
-    snprintf(text, size, "%s%s%s%s", program, o->pool.run.group ? " --group" : "",
-             o->pool.run.full ? " --full" : "", profile_options[o->pool.run.profile]);
+    snprintf(text, size, "%s%s%s%s%s", program, o->pool.run.group ? " --group" : "",
+             o->pool.run.zookeeper ? " --zookeeper" : "", o->pool.run.full ? " --full" : "",
+             profile_options[o->pool.run.profile]);
     return text;
 }
 
@@ -399,11 +416,10 @@ int main(int argc, char **argv)
         printf("first failure: seed %" PRIu64 ", by %s, after %" PRIu64 " seeds\n",
                result.first_failure, result.check, result.seeds);
     }
-    const uint32_t missed = o.sometimes ? pool_print_sometimes(&result, o.pool.run.group) : 0;
+    int count = 0;
+    const uint32_t missed = o.sometimes ? pool_print_sometimes(&result, &o.pool.run, &count) : 0;
     if (o.require_sometimes) {
-        printf("%d situations, %u never occurred\n",
-               o.pool.run.group ? SOMETIMES_COUNT - SOMETIMES_OF_GROUPS : SOMETIMES_OF_GROUPS,
-               missed);
+        printf("%d situations, %u never occurred\n", count, missed);
     }
     const uint32_t empty = o.table ? table_print(result.table) : 0;
     if (o.table) {

@@ -36,6 +36,8 @@ simulator_sources = files(
   'group/scaling.c', 'group/tcp.c', 'group/txns.c', 'group/users.c', 'group/watchers.c',
   'group/stewards.c',
   'group/stalls.c',
+  'zookeeper/clients.c', 'zookeeper/connections.c', 'zookeeper/judge.c', 'zookeeper/recipe.c',
+  'zookeeper/run.c',
 )
 locksim_exe = executable('locksim', simulator_sources, gateway_sources,
   include_directories: root, dependencies: [jansson, sqlite, argp],
@@ -46,3 +48,8 @@ locksim_exe = executable('locksim', simulator_sources, gateway_sources,
 # Meson would let malloc() fill all memory, and the simulator takes three times as long.
 test('sim', locksim_exe, args: ['--tap'], suite: 'sim', protocol: 'tap', timeout: 1200,
      env: ['UBSAN_OPTIONS=halt_on_error=1:print_stacktrace=1', 'MALLOC_PERTURB_=0'])
+if get_option('zookeeper')
+  test('sim-zookeeper', locksim_exe, args: ['--zookeeper', '--tap'], suite: 'sim', protocol: 'tap',
+       timeout: 1200,
+       env: ['UBSAN_OPTIONS=halt_on_error=1:print_stacktrace=1', 'MALLOC_PERTURB_=0'])
+endif

@@ -132,6 +132,9 @@ static bool execute_output(struct world *w, struct replica *r, const struct serv
     if (w->hooks != NULL && out->map_round != 0) {
         w->hooks->read_maps(w, r, out->map_round);
     }
+    if (w->hooks != NULL && out->zookeeper != NULL) {
+        w->hooks->zookeeper(w, r, out->zookeeper);
+    }
     for (uint32_t i = 0; i < out->events_count; i++) {
         (w->hooks != NULL ? w->hooks->event : links_event)(w, r, &out->events[i]);
     }
@@ -181,7 +184,7 @@ static void turn(struct world *w, struct replica *r)
         }
         const uint64_t now_ms = replica_now_ms(w, r);
         struct service *service = service_of(r);
-        if (w->hooks != NULL) {
+        if (w->hooks != NULL && w->hooks->before_turn != NULL) {
             w->hooks->before_turn(w, r);
         }
         const struct service_output *out = service_turn(service, now_ms, w->now_us / WORLD_MS);
@@ -197,7 +200,7 @@ static void turn(struct world *w, struct replica *r)
         service_advance(service_of(r));
         if (!more) {
             set_timer(w, r, wake_at_ms);
-            if (w->hooks != NULL) {
+            if (w->hooks != NULL && w->hooks->wake_ms != NULL) {
                 set_timer(w, r, w->hooks->wake_ms(w, r));
             }
             break;

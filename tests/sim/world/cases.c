@@ -121,10 +121,31 @@ static bool seeds_are_repeatable(bool full)
     return true;
 }
 
+static bool run_zookeeper(const struct pool_options *options, enum plan_profile profile,
+                          uint64_t seeds)
+{
+    struct pool_options pool = *options;
+    pool.run = (struct run_options){.seconds = 60, .profile = profile, .zookeeper = true};
+    pool.first = 1;
+    pool.last = seeds;
+    pool.keep_going = true;
+    struct pool_result result;
+    pool_run(&pool, &result);
+    return pool_good(&result);
+}
+
 int cases_run(const struct pool_options *options)
 {
     unsigned count = 0;
     bool good = true;
+    if (options->run.zookeeper) {
+        printf("1..2\n");
+        good &= report(&count, run_zookeeper(options, PROFILE_CALM, /* seeds= */ 5),
+                       "ZooKeeper's clients lose no connection in 5 seeds without faults");
+        good &= report(&count, run_zookeeper(options, PROFILE_SWARM, /* seeds= */ 40),
+                       "40 seeds with ZooKeeper's clients and faults");
+        return good ? EXIT_SUCCESS : EXIT_FAILURE;
+    }
     printf("1..%d\n", SEED_CASES + EXHAUSTIVE_CASES + FULL_CASES + 2);
     for (size_t i = 0; i < SEED_CASES; i++) {
         good &= report(&count, run_seeds(options, i), seed_cases[i].name);

@@ -290,11 +290,14 @@ void pool_print(const struct pool_result *r)
     }
 }
 
-uint32_t pool_print_sometimes(const struct pool_result *r, bool group)
+uint32_t pool_print_sometimes(const struct pool_result *r, const struct run_options *run,
+                              int *ret_count)
 {
-    const int first = group ? SOMETIMES_OF_GROUPS : 0;
-    const int end = group ? SOMETIMES_COUNT : SOMETIMES_OF_GROUPS;
+    static const int firsts[] = {0, SOMETIMES_OF_GROUPS, SOMETIMES_OF_ZOOKEEPER, SOMETIMES_COUNT};
+    const int kind = run->zookeeper ? 2 : run->group;
+    const int first = firsts[kind], end = firsts[kind + 1];
     uint32_t missed = 0;
+    *ret_count = end - first;
     for (int i = first; i < end; i++) {
         const enum sometimes which = (enum sometimes)i;
         missed += r->sometimes[i] == 0;

@@ -48,8 +48,9 @@ bool pool_good(const struct pool_result *result);
 /* Prints a summary. */
 void pool_print(const struct pool_result *result);
 
-/* Prints how many seeds reached each situation, of groups or of single cells.  Returns the
- * number of unreached situations. */
-uint32_t pool_print_sometimes(const struct pool_result *result, bool group);
+/* Prints how many seeds reached each situation, of those that this kind of run has.  Returns
+ * the number of unreached situations. */
+uint32_t pool_print_sometimes(const struct pool_result *result, const struct run_options *run,
+                              int *ret_count);
 
 #endif

@@ -25,6 +25,7 @@ struct run_options {
     enum plan_profile profile;
     bool full; /* Use real stores. */
     bool group; /* Simulate a group of cells. */
+    bool zookeeper; /* Simulate ZooKeeper's clients. */
     bool tracing;
     bool blind; /* Run the blind check (blind_check.h) in every seed, not in one of
                    BLIND_ONE_IN. */

@@ -7,7 +7,7 @@ static const struct {
     const char *name, *text;
 } situations[] = {
 #define NAME(name, text) [SOMETIMES_##name] = {#name, text},
-    SOMETIMES_MAP(NAME) GROUP_SOMETIMES_MAP(NAME)
+    SOMETIMES_MAP(NAME) GROUP_SOMETIMES_MAP(NAME) ZOOKEEPER_SOMETIMES_MAP(NAME)
 #undef NAME
 };
 

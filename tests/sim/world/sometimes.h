@@ -12,6 +12,7 @@
 #include <stdint.h>
 
 #include "tests/sim/world/sometimes_groups.h"
+#include "tests/sim/world/sometimes_zookeeper.h"
 
 #define SOMETIMES_MAP(X)                                                                       \
     X(line_torn, "a connection breaks in the middle of a line")                                \
@@ -140,9 +141,11 @@
 enum sometimes {
 #define SOMETIMES_ENUM(name, text) SOMETIMES_##name,
     SOMETIMES_MAP(SOMETIMES_ENUM) GROUP_SOMETIMES_MAP(SOMETIMES_ENUM)
+        ZOOKEEPER_SOMETIMES_MAP(SOMETIMES_ENUM)
 #undef SOMETIMES_ENUM
         SOMETIMES_COUNT,
     SOMETIMES_OF_GROUPS = SOMETIMES_group_made_in_place, /* The first of them. */
+    SOMETIMES_OF_ZOOKEEPER = SOMETIMES_zk_session_moves,
 };
 
 /* How often each occurred in this process since the current seed began. */

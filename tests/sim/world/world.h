@@ -20,7 +20,8 @@
  *     run       the phases of a world
  *
  * A group of cells (group/) has one world for its clients, and an inner world for each cell.
- * An inner world has only a plan, a nemesis, a net and replicas with their disks.
+ * An inner world has only a plan, a nemesis, a net and replicas with their disks.  ZooKeeper's
+ * clients (zookeeper/) share a world with only these parts.
  *
  * To extend the simulator:
  *
@@ -71,14 +72,17 @@ struct service_config;
 struct service_event;
 struct service_relay;
 struct service_reply;
+struct zookeeper_output;
 
-/* What connects the replicas of an inner world to the outer one. */
+/* What connects the replicas to the clients of a group, or to ZooKeeper's.  A hook that is never
+ * needed may be NULL. */
 struct world_hooks {
     void (*configure)(struct world *w, struct service_config *config); /* At each start. */
     void (*reply)(struct world *w, struct replica *r, const struct service_reply *reply);
     void (*event)(struct world *w, struct replica *r, const struct service_event *event);
     void (*relay)(struct world *w, struct replica *r, const struct service_relay *relay);
     void (*read_maps)(struct world *w, struct replica *r, uint32_t round);
+    void (*zookeeper)(struct world *w, struct replica *r, const struct zookeeper_output *output);
     /* Called before and after each turn of a replica.  The second returns when to take the next. */
     void (*before_turn)(struct world *w, struct replica *r);
     uint64_t (*wake_ms)(struct world *w, struct replica *r);
