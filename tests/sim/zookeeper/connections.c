@@ -13,8 +13,6 @@ enum {
     STALL_US_MAX = 8000000,
     DEPOSED_US_MAX = 4000000,
     SLOW_US_MAX = 500000,
-    RATE_LIMIT_MS_MAX = 200,
-    LIMITED_PERCENT = 2,
     LATE_END_PERCENT = 30,
 };
 
@@ -141,16 +139,12 @@ static void on_at_replica(struct world *w, const struct event *event)
         replica_forget(w, r, event->a);
         return;
     }
-    const uint64_t now_ms = replica_now_ms(w, r);
-    struct zookeeper_request request = {.client = event->a,
-                                        .packet = bytes_of(packet->bytes, packet->size)};
-    if (has_trouble(z) && zoo_percent(z, LIMITED_PERCENT)) {
-        request.not_before_ms = now_ms + rng_below(&z->rng, RATE_LIMIT_MS_MAX);
-    }
+    const struct zookeeper_request request = {.client = event->a,
+                                              .packet = bytes_of(packet->bytes, packet->size)};
     if (k->is_known) {
         sometimes_if(k->session != 0 && z->sessions[k->session].newest > event->a,
                      zk_request_after_move);
-        zookeeper_request(r->service, now_ms, &request);
+        zookeeper_request(r->service, replica_now_ms(w, r), &request);
     } else {
         k->is_known = true;
         pass_handshake(z, r, &request);
