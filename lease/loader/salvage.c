@@ -206,6 +206,10 @@ void lease_salvage_load(struct lease_salvage *s, const struct lease_row *row)
         return;
     }
     ensure_root(s);
+    if (key.kind >= RECORD_ZNODES) {
+        salvage_znodes_load(s, key, row);
+        return;
+    }
     if (key.kind == RECORD_GROUP) {
         ensure_map(s);
     }
@@ -313,6 +317,7 @@ uint64_t lease_salvage_loaded(struct lease_salvage *s, uint64_t slot, uint32_t p
     struct lease_state *l = s->l;
     ensure_counters(s);
     ensure_root(s);
+    salvage_znodes_loaded(s);
     l->slot = slot;
     l->position = position;
     const uint64_t identified = follow_clues(s);
@@ -329,6 +334,7 @@ uint64_t lease_salvage_loaded(struct lease_salvage *s, uint64_t slot, uint32_t p
 void lease_salvage_end(struct lease_salvage *s)
 {
     salvage_close_rest(s);
+    salvage_znodes_close(s);
     clues_free(s);
     memory_release(s->l, s, sizeof *s);
 }

@@ -29,6 +29,13 @@ enum lease_loss {
     LEASE_LOST_COUNTERS,
     LEASE_LOST_MOVES, /* The state of unfinished migrations and changes of the group's map. */
     LEASE_LOST_MAP,   /* The cell was in a group, but serves all names as a cell of its own. */
+    LEASE_LOST_ZXID,  /* The counters of the tree of znodes. */
+    /* The following have the path of a znode.  A lost one has only its name if its parent isn't
+     * known, and may have none. */
+    LEASE_LOST_ZNODE,
+    LEASE_LOST_ZNODE_PARENT, /* A znode without data and rights stands in for it. */
+    LEASE_LOST_ZNODE_DATA,   /* Its data is null. */
+    LEASE_LOST_ZNODE_RIGHTS, /* Its ACL grants nothing. */
 };
 
 /* `path` is borrowed, and empty for the root. */
@@ -57,5 +64,8 @@ void lease_salvage_end(struct lease_salvage *s);
 
 /* Does a node name an ACL, or does the directory of ACLs exist? */
 bool lease_uses_acls(const struct lease_state *l);
+
+/* Does the ACL of some znode keep a client from reading it? */
+bool lease_hides_znodes(const struct lease_state *l);
 
 #endif

@@ -22,15 +22,19 @@ static struct record_key node_key(uint64_t instance)
     return (struct record_key){.kind = RECORD_NODE, .id = instance};
 }
 
+struct clue *clue_find_key(const struct lease_salvage *s, struct record_key key)
+{
+    return clue_of(tree_find(&s->clues, &key, compare_key));
+}
+
 struct clue *clue_find(const struct lease_salvage *s, uint64_t instance)
 {
-    const struct record_key key = node_key(instance);
-    return clue_of(tree_find(&s->clues, &key, compare_key));
+    return clue_find_key(s, node_key(instance));
 }
 
 struct clue *clue_ensure(struct lease_salvage *s, struct record_key key, struct bytes text)
 {
-    struct clue *clue = clue_of(tree_find(&s->clues, &key, compare_key));
+    struct clue *clue = clue_find_key(s, key);
     if (clue == NULL) {
         clue = memory_allocate(s->l, sizeof *clue + text.size);
         *clue = (struct clue){.key = key, .size = (uint16_t)text.size};
@@ -188,6 +192,8 @@ void lease_salvage_scan(struct lease_salvage *s, const struct lease_row *row)
         struct reader r = reader_over(row->value);
         (void)read_raw(&r, 1 + sizeof(uint64_t)); /* See timer_encode(). */
         raise_to(&s->least.clock_ms, read_u64(&r));
+    } else if (key.kind >= RECORD_ZNODES) {
+        salvage_znodes_scan(s, key, row->value);
     } else if (key.kind == RECORD_HISTORY) {
         struct reader r = reader_over(row->value);
         (void)read_raw(&r, 1 + sizeof(uint64_t)); /* See chunk_encode(). */
@@ -202,6 +208,10 @@ void lease_salvage_fragment(struct lease_salvage *s, const struct lease_row *row
 {
     struct record_key key;
     if (!record_key_decode(row->key, &key)) {
+        return;
+    }
+    if (key.kind == RECORD_ZNODE && key.sub == 0) {
+        salvage_znodes_fragment(s, key, row->value);
         return;
     }
     if (key.kind != RECORD_NODE) {

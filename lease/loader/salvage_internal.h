@@ -5,6 +5,7 @@
  *     salvage_clues.c   learns the names of lost nodes, and how high the counters were
  *     salvage.c         loads the rows, and replaces those that others depend on
  *     salvage_acl.c     closes what stands in for a lost node
+ *     salvage_znodes.c  does all that for the tree of znodes
  */
 #ifndef LEASE_LOADER_SALVAGE_INTERNAL_H
 #define LEASE_LOADER_SALVAGE_INTERNAL_H
@@ -19,7 +20,8 @@ struct clue {
     struct tree_link by_key;
     struct record_key key; /* For a node, `sub` is 0. */
     uint64_t parent;       /* 0: not known. */
-    bool is_directory, is_ephemeral;
+    bool is_directory; /* For a znode: a new one stands in for it. */
+    bool is_ephemeral;
     bool is_name;   /* `text` is only the last component of the path. */
     bool is_lost;   /* The node is missing, and nothing stands in for it. */
     bool stands_in; /* A new directory has this instance. */
@@ -43,6 +45,11 @@ struct lease_salvage {
     uint64_t instances;    /* The last one before the log was applied. */
     struct bytes closed;   /* The name of an ACL that lists no principal. */
     uint8_t closed_text[SALVAGE_NAME_MAX];
+
+    uint64_t zxid;          /* The highest one in a znode's row. */
+    uint64_t znode_numbers; /* The highest one in the rows; later the last one before the log. */
+    bool lost_znodes;       /* Some znode is known to be lost. */
+    bool hid_znodes;        /* lease_hides_znodes(), before the log was applied. */
 };
 
 static inline struct bytes clue_text(const struct clue *clue)
@@ -63,6 +70,7 @@ static inline struct bytes salvage_acl_directory(void)
 /* ---------------------------------------------------------- salvage_clues.c */
 
 struct clue *clue_find(const struct lease_salvage *s, uint64_t instance); /* NULL: none. */
+struct clue *clue_find_key(const struct lease_salvage *s, struct record_key key);
 
 /* Returns the clue for this key.  If there is none yet, it gets `text`, and nothing else. */
 struct clue *clue_ensure(struct lease_salvage *s, struct record_key key, struct bytes text);
@@ -94,5 +102,15 @@ void salvage_close_directories(struct lease_salvage *s);
 /* Restricts access to the nodes that replaying the log may have created at the paths of lost
  * nodes, and occupies the names of lost ACLs. */
 void salvage_close_rest(struct lease_salvage *s);
+
+/* --------------------------------------------------------- salvage_znodes.c */
+
+/* The parts of the functions in salvage.h that concern the kinds from RECORD_ZNODES on. */
+void salvage_znodes_scan(struct lease_salvage *s, struct record_key key, struct bytes value);
+void salvage_znodes_fragment(struct lease_salvage *s, struct record_key key, struct bytes value);
+void salvage_znodes_load(struct lease_salvage *s, struct record_key key,
+                         const struct lease_row *row);
+void salvage_znodes_loaded(struct lease_salvage *s);
+void salvage_znodes_close(struct lease_salvage *s);
 
 #endif

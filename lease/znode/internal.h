@@ -253,6 +253,10 @@ struct znode_row {
 /* Decodes the rest of a row, after its key and version.  False: it is malformed. */
 bool znode_row_decode(struct reader *r, struct znode_row *ret_row);
 
+/* Adds the row's znode.  NULL: the row isn't valid, or refers to something that is missing. */
+struct znode *znode_row_load(struct lease_state *l, struct record_key key,
+                             const struct znode_row *row);
+
 /* ---------------------------------------------------------------- update.c */
 
 /* Each of these adds a step, which the caller has checked.  All steps of a write get one zxid. */

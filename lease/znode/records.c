@@ -226,36 +226,42 @@ static bool has_valid_place(struct znodes *z, const struct znode_row *row,
            zk_path_valid(bytes_of(z->path, 1 + row->name.size));
 }
 
-static struct record *load_znode(struct lease_state *l, struct record_key key, struct reader *r)
+struct znode *znode_row_load(struct lease_state *l, struct record_key key,
+                             const struct znode_row *row)
 {
     struct znodes *z = l->znodes;
-    struct znode_row row;
-    const bool decoded = znode_row_decode(r, &row);
-    struct record *above = record_find(l, (struct record_key){RECORD_ZNODE, row.parent, 0});
-    struct record *acl = record_find(l, (struct record_key){RECORD_ZNODE_ACL, row.acl, 0});
+    struct record *above = record_find(l, (struct record_key){RECORD_ZNODE, row->parent, 0});
+    struct record *acl = record_find(l, (struct record_key){RECORD_ZNODE_ACL, row->acl, 0});
     struct znode *parent = above == NULL ? NULL : RECORD_AS(znode, above);
-    if (!decoded || key.sub != 0 || acl == NULL || !has_valid_place(z, &row, parent) ||
-        !has_valid_data(l, &row) || !has_valid_lifetime(l, &row) || !has_valid_numbers(z, &row)) {
+    if (key.sub != 0 || acl == NULL || !has_valid_place(z, row, parent) ||
+        !has_valid_data(l, row) || !has_valid_lifetime(l, row) || !has_valid_numbers(z, row)) {
         return NULL;
     }
     struct znode *node =
-        znode_new(l, row.name, RECORD_AS(znode_acl, acl), (enum znode_kind)row.kind, row.term);
+        znode_new(l, row->name, RECORD_AS(znode_acl, acl), (enum znode_kind)row->kind, row->term);
     node->acl->users++;
-    node->czxid = row.czxid;
-    node->ctime_ms = row.ctime_ms;
-    node->versions = row.versions;
-    znode_set_data(l, node, row.data);
-    z->bytes += row.size - node->size;
-    node->size = row.size;
-    node->checksum = row.checksum;
-    node->is_null = row.is_null;
+    node->czxid = row->czxid;
+    node->ctime_ms = row->ctime_ms;
+    node->versions = row->versions;
+    znode_set_data(l, node, row->data);
+    z->bytes += row->size - node->size;
+    node->size = row->size;
+    node->checksum = row->checksum;
+    node->is_null = row->is_null;
     znode_attach(z, parent, node);
     record_added(l, &node->record, key);
     znode_index(z, node);
     if (parent != NULL) {
         znode_index(z, parent);
     }
-    return &node->record;
+    return node;
+}
+
+static struct record *load_znode(struct lease_state *l, struct record_key key, struct reader *r)
+{
+    struct znode_row row;
+    struct znode *node = znode_row_decode(r, &row) ? znode_row_load(l, key, &row) : NULL;
+    return node == NULL ? NULL : &node->record;
 }
 
 bool znode_record_load(struct lease_state *l, struct record_key key, struct reader *r)

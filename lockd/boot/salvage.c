@@ -10,6 +10,7 @@
 
 #include "lease/command.h"
 #include "lease/loader/salvage.h"
+#include "lease/znode/znode.h"
 
 #include <inttypes.h>
 
@@ -55,10 +56,20 @@ static void print_loss(void *context, enum lease_loss loss, struct bytes path)
             {"Lost: the map of the group.  This cell would serve every name: keep "
              "clients away until `lockctl group add --restored ENDPOINTS`",
              NULL},
+        [LEASE_LOST_ZXID] = {"Lost: the last zxid; zxids continue above all that were used", NULL},
+        [LEASE_LOST_ZNODE] = {"Lost: the znode ", ""},
+        [LEASE_LOST_ZNODE_PARENT] = {"Lost: the znode ",
+                                     "; a new one has its readable children, and only the super "
+                                     "user has rights on it"},
+        [LEASE_LOST_ZNODE_DATA] = {"Lost: the data of the znode ", "; it is null"},
+        [LEASE_LOST_ZNODE_RIGHTS] = {"Closed: the znode ",
+                                     "; only the super user has rights on it until `setAcl`"},
     };
     fputs(texts[loss].before, context);
     if (texts[loss].after != NULL) {
-        const struct bytes shown = path.size > 0 ? path : bytes_of("/ls/local", 9);
+        const struct bytes shown = path.size > 0              ? path
+                                   : loss == LEASE_LOST_ZNODE ? ZK_TEXT("with an unreadable name")
+                                                              : ZK_TEXT("/ls/local");
         fprintf(context, "%.*s%s", (int)shown.size, (const char *)shown.data,
                 texts[loss].after);
     }
@@ -97,7 +108,7 @@ static struct lease_state *new_state(void)
     return lease_new(&boot_allocator, &limits);
 }
 
-static void print_unidentified(FILE *out, uint64_t count)
+static void print_unidentified(FILE *out, uint64_t count, bool has_znodes)
 {
     if (count == UINT64_MAX) {
         fprintf(out,
@@ -108,7 +119,8 @@ static void print_unidentified(FILE *out, uint64_t count)
     }
     if (count > 0) {
         fprintf(out,
-                ": files, credentials, times to live, quotas, or only sessions and history\n");
+                ": files, %scredentials, times to live, quotas, or only sessions and history\n",
+                has_znodes ? "znodes, " : "");
     }
 }
 
@@ -154,6 +166,9 @@ static void print_rebuilt(void *context, enum lease_loss loss, struct bytes path
     if ((loss == LEASE_LOST_FILE || loss == LEASE_LOST_DIRECTORY) && path.size > 0) {
         fprintf(context, "Rebuilt from the log: %.*s\n", (int)path.size,
                 (const char *)path.data);
+    } else if (loss >= LEASE_LOST_ZNODE && path.size > 0) {
+        fprintf(context, "Rebuilt from the log: the znode %.*s\n", (int)path.size,
+                (const char *)path.data);
     }
 }
 
@@ -198,11 +213,23 @@ static void load_tables(struct salvaging *s, struct store *store, const struct s
         fprintf(s->out, "Lost: the position of the tables in the log, and so the writes of the "
                         "last second if the replica crashed\n");
     }
-    print_unidentified(s->out,
-                       lease_salvage_loaded(s->salvage, slot, boot->applied_position, missing));
+    const uint64_t unidentified =
+        lease_salvage_loaded(s->salvage, slot, boot->applied_position, missing);
+    print_unidentified(s->out, unidentified, znode_counts(s->state).znodes > 0);
 }
 
 /* ---------------------------------------------------------------------- log */
+
+/* The error is in the reply's head, or in the results of a multi, which then all are errors. */
+static bool is_znode_error(struct bytes reply)
+{
+    struct reader r = reader_over(reply);
+    (void)read_raw(&r, ZK_REPLY_HEAD - sizeof(int32_t));
+    if (read_u32(&r) != ZK_OK) {
+        return true;
+    }
+    return read_u32(&r) == (uint32_t)ZK_ERROR && read_u8(&r) == 0 && !r.failed;
+}
 
 /* The old cell may have executed a command that fails without the lost rows. */
 static void check_result(void *context, const struct lease_at *at,
@@ -210,7 +237,10 @@ static void check_result(void *context, const struct lease_at *at,
 {
     const struct salvaging *s = context;
     char text[TEXT_MAX];
-    if (result->rc != LEASE_OK && (s->salvage != NULL || s->log_damaged)) {
+    const bool refused = result->rc != LEASE_OK ||
+                         (command->type == LEASE_CMD_ZNODE && command->target.session != 0 &&
+                          is_znode_error(result->znode_reply));
+    if (refused && (s->salvage != NULL || s->log_damaged)) {
         fprintf(s->out, "Refused, perhaps because of a loss: slot %" PRIu64 ", %s\n", at->slot,
                 lease_command_describe(command, text, sizeof text));
     }
@@ -225,7 +255,8 @@ static bool skip_gap(struct salvaging *s, uint64_t slot)
     }
     /* A hole among the votes isn't damage.  A lost entry may have restricted access to what a later
      * one writes. */
-    if ((!s->log_damaged && next > s->chosen_mark) || lease_uses_acls(s->state)) {
+    if ((!s->log_damaged && next > s->chosen_mark) || lease_uses_acls(s->state) ||
+        lease_hides_znodes(s->state)) {
         return false;
     }
     fprintf(s->out, "Lost: the writes in slots %" PRIu64 " to %" PRIu64 " of the log\n", next,
