@@ -41,7 +41,7 @@ static void print_session(struct wire_buffer *b, uint64_t session)
     wire_put_hex(b, session);
 }
 
-static void print_znode_request(struct wire_buffer *b, const struct audit_entry *e)
+static void print_packet(struct wire_buffer *b, const struct audit_entry *e)
 {
     PUT_STRING(b, "method", wire_word(e->zk_method));
     if (e->zk_op != NULL) {
@@ -70,7 +70,7 @@ void audit_print(struct wire_buffer *b, const char *cell, const struct audit_ent
         PUT_STRING(b, "method", wire_word(operation_name(e->method)));
     }
     if (e->zk_method != NULL) {
-        print_znode_request(b, e);
+        print_packet(b, e);
     }
     if (e->name.size > 0) {
         char name[AUDIT_NAME_MAX];

@@ -14,6 +14,7 @@
 
 #include "lease/loader/salvage.h"
 #include "lease/twophase/twophase.h"
+#include "lease/znode/znode.h"
 
 enum { KEY_SIZE = 17, SLOT = 9, DELAYS_MAX = 64, WIDE_KEY = 0x80 };
 
@@ -176,7 +177,9 @@ static void end_all(struct lease_state *l)
 static void check_loss(void *context, enum lease_loss loss, struct bytes path)
 {
     (void)context;
-    assert(loss <= LEASE_LOST_MAP && path.size <= LEASE_PATH_MAX + 1 + UINT8_MAX);
+    assert(loss <= LEASE_LOST_ZNODE_RIGHTS);
+    assert(path.size <=
+           (loss < LEASE_LOST_ZNODE ? LEASE_PATH_MAX + 1 + UINT8_MAX : ZNODE_PATH_MAX));
 }
 
 /* Visits the rows whose number, modulo 64, is in the set. */

@@ -22,6 +22,7 @@ static uint8_t large[LARGE];
 struct damage {
     uint64_t rows;  /* A bit for each row, in the order of the keys. */
     bool fragments; /* Their bytes are still there. */
+    struct rng *garbles; /* Not NULL: some of those bytes are wrong. */
     char report[REPORT_MAX];
 
     struct lease_salvage *salvage;
@@ -98,6 +99,19 @@ static bool reports(const struct damage *d, enum lease_loss loss, const char *pa
     return strstr(d->report, line) != NULL;
 }
 
+static void pass_fragment(struct damage *d, struct lease_row row)
+{
+    uint8_t value[128];
+    if (d->garbles != NULL && row.key.data[0] == RECORD_ZNODE) {
+        assert_in_range(row.value.size, 1, sizeof value);
+        memcpy(value, row.value.data, row.value.size);
+        value[8] = (uint8_t)(rng_next(d->garbles) % 16); /* The number of the parent. */
+        value[rng_next(d->garbles) % row.value.size] = (uint8_t)rng_next(d->garbles);
+        row.value.data = value;
+    }
+    lease_salvage_fragment(d->salvage, &row);
+}
+
 static void pass_row(void *context, const struct lease_row *row)
 {
     struct damage *d = context;
@@ -106,7 +120,7 @@ static void pass_row(void *context, const struct lease_row *row)
     } else if (!d->loading) {
         d->missing++;
         if (d->fragments) {
-            lease_salvage_fragment(d->salvage, row);
+            pass_fragment(d, *row);
         }
     }
 }
@@ -170,7 +184,8 @@ static void test_any_rows_may_be_lost(void **state)
                                    : i < 100   ? UINT64_MAX << (i - 50) / 2
                                    : i % 4 < 2 ? some
                                                : fewer,
-                           .fragments = i % 2 == 0};
+                           .fragments = i % 2 == 0,
+                           .garbles = i >= 250 ? &rng : NULL};
         struct lease_state *l = salvaged(&heap, old, &d);
         for (size_t j = 0; j < sizeof hidden / sizeof hidden[0]; j++) {
             assert_false(may_read(l, hidden[j], text("")));
@@ -180,7 +195,7 @@ static void test_any_rows_may_be_lost(void **state)
             assert_true(znode_counts(l).zxid > stat_of(l, "/large").czxid);
         }
         if (znode_counts(l).znodes > 0) {
-            assert_int_equal(stat_of(l, "/zookeeper").children, 2);
+            assert_int_equal(stat_of(l, "/zookeeper/config").size, 0);
         }
         lease_free(l);
     }
