@@ -219,8 +219,8 @@ static enum progress serve(struct service *s, struct zk_connection *c,
         return WAITS;
     }
     if (q.type == ZK_CLOSE_SESSION) {
-        return queue_command(s, c,
-                             &(struct lease_command){.type = LEASE_CMD_SESSION_CLOSE, .request = 1});
+        struct lease_command command = {.type = LEASE_CMD_SESSION_CLOSE, .request = 1};
+        return queue_command(s, c, &command);
     }
     c->not_before_ms = 0;
     answer(s, c, request, &q, error);
