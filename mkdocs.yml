@@ -34,6 +34,7 @@ nav:
       - guides/fencing.md
       - guides/transactions.md
       - guides/testing.md
+      - guides/zookeeper-move.md
   - Operating:
       - Plan: operating/plan.md
       - Install: operating/install.md

@@ -79,7 +79,9 @@ enum operation_trait {
     X(OP_SESSION_LIST, "session.list", 0, OP_IS_READ | OP_IS_LARGE)                            \
     X(OP_SESSION_END, "session.end", LEASE_CMD_SESSION_END, OP_IS_COMMAND | OP_FREES)          \
     X(OP_CLIENT_FORWARD, "client.forward", 0, OP_IS_ADMIN)                                     \
-    X(OP_MEMBER_PROMOTE, "member.promote", 0, OP_IS_ADMIN)
+    X(OP_MEMBER_PROMOTE, "member.promote", 0, OP_IS_ADMIN)                                     \
+    X(OP_ZNODE_ORDER, "znode.order", LEASE_CMD_ZNODE, OP_IS_COMMAND)                           \
+    X(OP_ZNODE_QUERY, "znode.query", 0, OP_IS_READ | OP_IS_LARGE)
 
 enum operation {
     OP_NONE,

@@ -167,6 +167,16 @@ bool znode_acl_well_formed(struct bytes list)
            list.size <= ZNODE_ACL_MAX;
 }
 
+bool znode_acl_supported(struct bytes list)
+{
+    struct reader r = reader_over(list);
+    uint32_t count = zk_read_count(&r);
+    while (count > 0 && is_valid(read_entry(&r).subject)) {
+        count--;
+    }
+    return count == 0;
+}
+
 /* ------------------------------------------------------------ stored lists */
 
 static int compare_list(const void *list, const struct tree_link *link)

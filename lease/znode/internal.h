@@ -6,6 +6,8 @@
  *     write.c     checks and executes writes
  *     update.c    makes the steps of a write permanent, or takes them back
  *     read.c      answers reads
+ *     import.c    copies a tree into the cell
+ *     query.c     answers the queries of operators
  *     acl.c       ACLs, and whom they admit
  *     ip.c        addresses in ACLs
  *     tree.c      znodes, their data and their indices
@@ -26,7 +28,8 @@ enum {
 /* The highest zxid that is loaded.  It leaves room for all later writes and restores. */
 #define ZNODE_ZXID_MAX (UINT64_C(1) << 62)
 
-enum znode_kind { ZNODE_PERSISTENT, ZNODE_EPHEMERAL, ZNODE_CONTAINER, ZNODE_TTL };
+#define ACL_OF_ANYONE(permissions) \
+    ZK_TEXT("\0\0\0\1\0\0\0" permissions "\0\0\0\5world\0\0\0\6anyone")
 
 /* A distinct ACL.  It ends with its last znode. */
 struct znode_acl {
@@ -219,12 +222,25 @@ bool znode_acl_resolve(struct znodes *z, struct bytes requested, struct bytes id
 /* Is it a list that can be stored?  Its schemes aren't checked. */
 bool znode_acl_well_formed(struct bytes list);
 
+/* Could a client have set each entry of this well-formed list? */
+bool znode_acl_supported(struct bytes list);
+
 /* Returns a reference to the ACL with this list, which is added if it is new. */
 struct znode_acl *znode_acl_share(struct lease_state *l, struct bytes list);
 void znode_acl_unshare(struct lease_state *l, struct znode_acl *acl);
 
 /* Adds an ACL without users.  NULL: there is one with this list already. */
 struct znode_acl *znode_acl_add(struct lease_state *l, uint64_t number, struct bytes list);
+
+/* ------------------------------------------------------------------ read.c */
+
+/* Writes the list.  Unless `shows_hashes`, each digest has "x" in place of its hash. */
+void znode_acl_write(struct bytes acl, bool shows_hashes, struct writer *w);
+
+/* ---------------------------------------------------------------- import.c */
+
+/* Executes an order of operator.h.  znode_order_refusal() explains the result. */
+enum lease_rc znodes_import(struct lease_state *l, struct bytes order);
 
 /* -------------------------------------------------------------------- ip.c */
 

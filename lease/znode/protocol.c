@@ -228,6 +228,22 @@ void zk_write_id(struct writer *w, struct zk_id id)
     write_bytes(w, id.id);
 }
 
+struct zk_stat zk_read_stat(struct reader *r)
+{
+    struct zk_stat stat = {.czxid = (int64_t)read_u64(r)};
+    stat.mzxid = (int64_t)read_u64(r);
+    stat.ctime_ms = (int64_t)read_u64(r);
+    stat.mtime_ms = (int64_t)read_u64(r);
+    stat.version = (int32_t)read_u32(r);
+    stat.cversion = (int32_t)read_u32(r);
+    stat.aversion = (int32_t)read_u32(r);
+    stat.owner = read_u64(r);
+    stat.size = read_u32(r);
+    stat.children = read_u32(r);
+    stat.pzxid = (int64_t)read_u64(r);
+    return stat;
+}
+
 void zk_write_stat(struct writer *w, const struct zk_stat *stat)
 {
     write_u64(w, (uint64_t)stat->czxid);

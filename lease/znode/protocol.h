@@ -170,6 +170,7 @@ bool zk_next_operation(struct reader *r, struct zk_request *ret_operation);
 uint32_t zk_read_count(struct reader *r);
 struct bytes zk_read_string(struct reader *r);
 struct zk_id zk_read_id(struct reader *r);
+struct zk_stat zk_read_stat(struct reader *r);
 
 void zk_write_id(struct writer *w, struct zk_id id);
 void zk_write_stat(struct writer *w, const struct zk_stat *stat);

@@ -60,10 +60,8 @@ static struct bytes user_of(struct zk_id id)
                : id.id;
 }
 
-/* A password can be guessed from its hash, so only an administrator of the znode gets that. */
-static void write_acl(struct bytes acl, struct bytes identities, struct writer *w)
+void znode_acl_write(struct bytes acl, bool shows_hashes, struct writer *w)
 {
-    const bool shows_hashes = znode_acl_grants(acl, identities, ZK_MAY_ADMIN);
     struct reader r = reader_over(acl);
     uint32_t count = zk_read_count(&r);
     for (write_u32(w, count); count > 0; count--) {
@@ -147,7 +145,9 @@ static void write_results(const struct lease_state *l, struct bytes identities, 
     } else if (type == ZK_GET_CHILDREN || type == ZK_GET_CHILDREN2) {
         write_children(node, w);
     } else if (type == ZK_GET_ACL) {
-        write_acl(znode_acl_list(node->acl), identities, w);
+        /* A password can be guessed from its hash, so only an administrator gets that. */
+        const struct bytes acl = znode_acl_list(node->acl);
+        znode_acl_write(acl, znode_acl_grants(acl, identities, ZK_MAY_ADMIN), w);
     }
     if (type == ZK_COUNT_DESCENDANTS) {
         write_u32(w, node->descendants);

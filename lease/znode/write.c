@@ -21,9 +21,6 @@ enum {
 /* A restored cell skips at least this many zxids. */
 #define ZXIDS_SKIPPED (INT64_C(1) << 32)
 
-#define ACL_OF_ANYONE(permissions) \
-    ZK_TEXT("\0\0\0\1\0\0\0" permissions "\0\0\0\5world\0\0\0\6anyone")
-
 /* A client's write while it is executed. */
 struct writing {
     struct lease_state *l;
@@ -339,7 +336,7 @@ static enum lease_rc execute_order(struct lease_state *l, struct bytes order, in
 {
     struct reader r = reader_over(order);
     if (read_u8(&r) != ZNODE_SWEEP) {
-        return LEASE_DENIED;
+        return znodes_import(l, order);
     }
     sweep(l, wall_ms);
     return LEASE_OK;

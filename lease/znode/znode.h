@@ -34,9 +34,14 @@ enum {
 /* The encoded identity that has all rights. */
 #define ZNODE_SUPER ZK_TEXT("\0\0\0\5super\0\0\0\0")
 
-/* The requests of a LEASE_CMD_ZNODE without a session, which only the master makes. */
+enum znode_kind { ZNODE_PERSISTENT, ZNODE_EPHEMERAL, ZNODE_CONTAINER, ZNODE_TTL };
+
+/* The requests of a LEASE_CMD_ZNODE without a session. */
 enum znode_order {
-    ZNODE_SWEEP = 1, /* Deletes the containers and TTL znodes that are due. */
+    ZNODE_SWEEP = 1, /* From the master: deletes the containers and TTL znodes that are due. */
+    ZNODE_IMPORT_BEGIN = 2, /* These come from an operator; see operator.h. */
+    ZNODE_IMPORT_ADD = 3,
+    ZNODE_IMPORT_END = 4,
 };
 
 /* A change that may trigger watches.  Its bytes are borrowed for the observer's call. */

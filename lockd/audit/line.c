@@ -5,6 +5,7 @@
 #include "lockd/audit/line.h"
 
 #include "lease/api/group_order.h"
+#include "lease/znode/operator.h"
 #include "libclient/shared/wire/text.h"
 
 #include <assert.h>
@@ -178,6 +179,23 @@ static void print_order(struct wire_buffer *b, const char *cell, struct wire_tex
     }
 }
 
+/* The rest of an order has the data of znodes, and the hashes of passwords. */
+static void print_znode_order(struct wire_buffer *b, const struct wire_request *request)
+{
+    static const char *const steps[] = {
+        [ZNODE_IMPORT_BEGIN] = "begin", [ZNODE_IMPORT_ADD] = "add", [ZNODE_IMPORT_END] = "end"};
+    const struct bytes encoded = bytes_of(request->content.data, request->content.size);
+    struct znode_query query;
+    if (request->method == OP_ZNODE_ORDER && znode_order_is_import(encoded)) {
+        PUT_STRING(b, "step", wire_word(steps[encoded.data[0]]));
+    } else if (request->method == OP_ZNODE_QUERY && znode_query_decode(encoded, &query) &&
+               zk_path_valid(query.path)) {
+        struct wire_text path = wire_text_of((const char *)query.path.data, query.path.size);
+        path.size = wire_clip(path, LEASE_PATH_MAX);
+        PUT_STRING(b, "path", path);
+    }
+}
+
 const char *audit_verdict(struct wire_text report)
 {
     struct group_report decoded;
@@ -226,6 +244,8 @@ void audit_print_details(struct wire_buffer *b, const char *cell,
         PUT_NUMBER(b, "history_bytes", request->history_bytes);
     } else if (request->method == OP_GROUP_ORDER || request->method == OP_GROUP_QUERY) {
         print_order(b, cell, request->content);
+    } else if (request->method == OP_ZNODE_ORDER || request->method == OP_ZNODE_QUERY) {
+        print_znode_order(b, request);
     } else if (request->method == OP_SESSION_END) {
         print_session(b, request->subject);
     } else if (request->method == OP_SESSION_BIND && request->cell != 0) {

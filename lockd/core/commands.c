@@ -19,6 +19,7 @@
  */
 #include "lockd/core/commands.h"
 
+#include "lease/znode/operator.h"
 #include "lockd/core/backlog.h"
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/core.h"
@@ -36,6 +37,7 @@
 #include "lockd/core/tables.h"
 #include "lockd/core/txn.h"
 #include "lockd/core/znode/hooks.h"
+#include "lockd/core/znode_orders.h"
 
 #include "paxos/base/hash.h"
 #include "paxos/base/pure.h"
@@ -107,7 +109,8 @@ static unsigned forbidden_by(const struct service *s, const struct service_reque
         (creates && operation_is(request->op, OP_MAY_GROW) && is_missing(s, path))) {
         return is_elsewhere(s, request, path) ? 0 : PAXOS_DISK_LOW | PAXOS_MEMORY_LOW;
     }
-    if (request->op == OP_GROUP_ORDER && order_grows(s, request->order)) {
+    if ((request->op == OP_GROUP_ORDER && order_grows(s, request->order)) ||
+        (request->op == OP_ZNODE_ORDER && znode_order_grows(request->order))) {
         return PAXOS_DISK_LOW | PAXOS_MEMORY_LOW;
     }
     return operation_is(request->op, OP_NEEDS_RESERVE)
@@ -517,6 +520,8 @@ static void answer_command(struct service *s, const struct lease_at *at,
     txn_explain(s, command, result, reply);
     if (command->type == LEASE_CMD_GROUP) {
         order_answer(s, result, reply);
+    } else if (command->type == LEASE_CMD_ZNODE) {
+        znode_orders_answer(s, reply);
     } else if (s->in_group) {
         group_direct_command(s, command, reply);
         twophase_answered(s, command, reply);

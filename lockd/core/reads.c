@@ -11,6 +11,7 @@
  */
 #include "lockd/core/reads.h"
 
+#include "lease/znode/operator.h"
 #include "lockd/core/access.h"
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/core.h"
@@ -24,6 +25,7 @@
 #include "lockd/core/sessions.h"
 #include "lockd/core/twophase/twophase.h"
 #include "lockd/core/txn.h"
+#include "lockd/core/znode_orders.h"
 
 #include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
@@ -185,6 +187,7 @@ static struct bytes second_name(const struct service_request *request)
 {
     return request->op == OP_NODE_LIST      ? request->after
            : request->op == OP_SESSION_LIST ? request->owner
+           : request->op == OP_ZNODE_QUERY  ? request->after
                                             : bytes_of(NULL, 0);
 }
 
@@ -220,7 +223,8 @@ void read_fill(struct service *s, struct pending_read *read,
     }
     copy_bytes(names, path);
     copy_bytes(names + path.size, after);
-    if (s->in_group && request->level <= SERVICE_LEASE && request->op != OP_GROUP_QUERY) {
+    if (s->in_group && request->level <= SERVICE_LEASE && request->op != OP_GROUP_QUERY &&
+        request->op != OP_ZNODE_QUERY) {
         twophase_read_arrived(s, path);
     }
 }
@@ -398,6 +402,11 @@ static enum lease_rc answer_op(struct service *s, const struct pending_read *rea
         s->reads->content_bytes += GROUP_MESSAGE_MAX;
         return LEASE_OK;
     }
+    if (read->op == OP_ZNODE_QUERY) {
+        znode_orders_answer_query(s, bytes_of(path.data, path.size + after.size), reply);
+        s->reads->content_bytes += ZNODE_MESSAGE_MAX;
+        return LEASE_OK;
+    }
     const enum lease_rc here = s->in_group ? group_direct(s, path, reply) : LEASE_OK;
     if (here != LEASE_OK) {
         return here;
@@ -451,6 +460,7 @@ bool read_fits(const struct service *s, const struct pending_read *read)
     switch (read->op) {
     case OP_NODE_GET:
     case OP_GROUP_QUERY:
+    case OP_ZNODE_QUERY:
         return s->reads->content_bytes < READ_TURN_BYTES;
     case OP_NODE_LIST:
         return READ_TURN_CHILDREN - s->reads->children_used >= read->limit;

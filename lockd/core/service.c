@@ -32,6 +32,7 @@
 #include "lockd/core/waiting.h"
 #include "lockd/core/watch/watches.h"
 #include "lockd/core/znode/hooks.h"
+#include "lockd/core/znode_orders.h"
 
 #include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
@@ -213,6 +214,10 @@ static void request_other(struct service *s, uint64_t now_ms,
     case OP_GROUP_QUERY:
         orders_request(s, request);
         return;
+    case OP_ZNODE_ORDER:
+    case OP_ZNODE_QUERY:
+        znode_orders_request(s, request);
+        return;
     case OP_SESSION_KEEPALIVE:
     case OP_CACHE_BEGIN:
         keepalive_request(s, now_ms, request);
@@ -259,7 +264,8 @@ void service_request(struct service *s, uint64_t now_ms, const struct service_re
     } else if (operation_is(request->op, OP_HAS_LEVEL) &&
                request->level != SERVICE_LINEARIZABLE) {
         level_request(s, now_ms, request, path);
-    } else if (operation_is(request->op, OP_IS_READ) && request->op != OP_GROUP_QUERY) {
+    } else if (operation_is(request->op, OP_IS_READ) && request->op != OP_GROUP_QUERY &&
+               request->op != OP_ZNODE_QUERY) {
         read_request(s, now_ms, request, path);
     } else {
         request_other(s, now_ms, request);

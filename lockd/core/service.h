@@ -174,7 +174,8 @@ struct service_request {
     bool replace;           /* NODE_OPEN of an ephemeral file: see lease_command. */
     union {                 /* The JSON member "content". */
         struct bytes content; /* PUT, CREATE, NODE_OPEN. */
-        struct bytes order;   /* GROUP_ORDER, GROUP_QUERY: an encoded struct group_order. */
+        struct bytes order;   /* GROUP_ORDER, GROUP_QUERY: an encoded struct group_order.
+                               * ZNODE_ORDER, ZNODE_QUERY: see lease/znode/operator.h. */
     };
     uint64_t if_generation; /* The expected generation, or LEASE_ANY. */
     uint64_t if_instance;   /* The expected instance, or LEASE_ANY; for every operation that
@@ -425,7 +426,8 @@ struct service_reply {
     bool created;                       /* PUT, LOCK_ACQUIRE, NODE_OPEN. */
     union {                             /* Borrowed until service_advance(). */
         struct bytes content;           /* GET. */
-        struct bytes report;            /* GROUP_ORDER, GROUP_QUERY: an encoded group_report. */
+        struct bytes report;            /* GROUP_ORDER, GROUP_QUERY: an encoded group_report.
+                                         * ZNODE_ORDER, ZNODE_QUERY: the encoded answer. */
     };
     const struct lease_child *children; /* LIST. */
     uint32_t children_count;

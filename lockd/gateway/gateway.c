@@ -391,6 +391,8 @@ static void put_done(struct gateway *g, const struct service_reply *in,
         break;
     case OP_GROUP_ORDER:
     case OP_GROUP_QUERY:
+    case OP_ZNODE_ORDER:
+    case OP_ZNODE_QUERY:
         reply->has_content = true;
         reply->content = service_wire_text(in->content);
         break;

@@ -16,7 +16,7 @@ foreach unit : [
     'group_change', 'group_map',
     'group_migration', 'group_order', 'history', 'keeper', 'lock', 'lock_model',
     'longest', 'machine', 'model', 'new_cell', 'open', 'path', 'places', 'quota', 'rows',
-    'ephemeral', 'parents', 'salvage', 'salvage_znodes',
+    'ephemeral', 'parents', 'salvage', 'salvage_znodes', 'znode_import',
     'session', 'twophase', 'twophase_bounds', 'twophase_model', 'twophase_orders',
     'timer', 'tree', 'txn', 'txn_bounds', 'txn_model']],
   ['lease', [check_lib, lease_lib, paxos_lib], ['ephemeral_model']],

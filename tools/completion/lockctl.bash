@@ -139,7 +139,7 @@ _lockctl_offer_operand() {
             ;;
         'acl ls') _lockctl_offer_acls "${@:2}" ;;
         check | status | health | top | whoami | fence\ * | backup\ * | member\ * | transfer\ * | \
-            settings\ * | txn\ * | quota\ * | cert\ * | credential\ *) ;;
+            settings\ * | txn\ * | quota\ * | cert\ * | credential\ * | znode\ *) ;;
         'acl get' | 'acl set') _lockctl_offer_names any "${@:2}" ;;
         acl\ grant\ * | acl\ revoke\ *) ;;
         ls | mkdir | quota | 'acl grant' | 'acl revoke') _lockctl_offer_names directory "${@:2}" ;;

@@ -108,7 +108,7 @@ TABLE = (
     ("lockd/audit/*",
      ["lockd/audit/*", *DAEMON, "lease/api/*", "libclient/shared/wire/wire.h",
       "libclient/shared/wire/text.h", "libclient/shared/tls/secret.h", "paxos/base/*",
-      "lease/znode/protocol.h"],
+      "lease/znode/protocol.h", "lease/znode/operator.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h"} | SOCKETS)),
     # The web console's pages do no I/O.
     ("lockd/http/page/*",
@@ -239,6 +239,10 @@ TABLE = (
     ("tools/lockctl/commands/tree/*",
      ["tools/lockctl/*", "libclient/lockd.h", "lease/command.h", "paxos/base/hash.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h"} | SOCKETS)),
+    ("tools/lockctl/commands/znode/*",  # An import connects to ZooKeeper.
+     ["tools/lockctl/*", "lease/znode/operator.h", "libclient/shared/address/*",
+      "libclient/shared/tls/tls.h", "paxos/base/*"],
+     Except({"ev.h", "sqlite3.h", "xxhash.h", "pthread.h"})),
     # The lists of grants on long names are named by a hash.
     ("tools/lockctl/commands/acl/*", ["tools/lockctl/*", "libclient/lockd.h", "paxos/base/hash.h"],
      Except({"ev.h", "sqlite3.h"} | SOCKETS)),

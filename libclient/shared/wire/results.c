@@ -403,6 +403,8 @@ const struct wire_table *wire_method_result(enum operation method)
         [OP_GROUP_QUERY] = &group_report,
         [OP_GROUP_TAKE] = &only_position,
         [OP_GROUP_RELAY] = &unparsed_position,
+        [OP_ZNODE_ORDER] = &group_report,
+        [OP_ZNODE_QUERY] = &group_report,
     };
     assert((size_t)method < sizeof tables / sizeof tables[0] && tables[method] != NULL);
     return tables[method];

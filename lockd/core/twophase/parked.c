@@ -50,7 +50,7 @@ static uint64_t blocking_reservation(const struct service *s, const struct pendi
 {
     const struct bytes path = bytes_of(names, read->path_size);
     const bool names_node = read->denied_session == 0 && read->op != OP_GROUP_QUERY &&
-                            read->op != OP_SESSION_LIST &&
+                            read->op != OP_SESSION_LIST && read->op != OP_ZNODE_QUERY &&
                             (read->op != OP_LOCK_LIST || read->named);
     /* A cross-cell transaction can change the root's children, but not the root itself.  So a read
      * of the root has to wait only if it is a list or a stat. */

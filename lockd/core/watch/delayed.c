@@ -204,11 +204,12 @@ static void delay(struct service *s, struct watcher *c, const struct service_rep
     }
 }
 
-/* Does the reply show the state of nodes?  A list of sessions is for people. */
+/* Does the reply show the state of nodes?  Lists of sessions and znodes are for people. */
 static bool shows_state(const struct service_reply *reply)
 {
     return (reply->outcome == SERVICE_DONE || reply->outcome == SERVICE_REFUSED) &&
-           operation_is(reply->op, OP_IS_READ | OP_IS_NUMBERED) && reply->op != OP_SESSION_LIST;
+           operation_is(reply->op, OP_IS_READ | OP_IS_NUMBERED) && reply->op != OP_SESSION_LIST &&
+           reply->op != OP_ZNODE_QUERY;
 }
 
 static void delay_replies(struct service *s)

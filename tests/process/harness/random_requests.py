@@ -59,6 +59,8 @@ PARAMETERS = {  # Those before the bar are always sent, the others sometimes.
     "group.order": "order |",
     "group.query": "order |",
     "group.relay": "message |",
+    "znode.order": "order |",
+    "znode.query": "order |",
 }
 RARE = ("session.close", "session.end", "member.add", "cell.transfer", "client.identify",
         "node.set_acl")

@@ -27,7 +27,8 @@ KINDS = (
 
 FOR_OPERATORS = ("member.add", "member.remove", "member.promote",
                  "cell.transfer", "cell.backup", "cell.configure",
-                 "group.order", "group.query", "group.relay", "session.end")
+                 "group.order", "group.query", "group.relay", "session.end",
+                 "znode.order", "znode.query")
 NEED_NO_RIGHT = ("cell.status", "cell.overview", "client.identify", "session.open", "session.bind",
                  "session.keepalive", "session.close", "cache.begin", "cache.ack", "watch.remove",
                  "lock.list", "lock.cancel", "node.close", "group.take", "session.list",

@@ -83,6 +83,8 @@ OF_ROOT = (
     ("group.order", {"content": "x"}),  # Administrators may, too.
     ("group.query", {"content": "x"}),
     ("group.relay", {"content": "x"}),
+    ("znode.order", {"content": "x"}),
+    ("znode.query", {"content": "x"}),
 )
 # Of these, each client may make those that concern itself: who it is, the cell as a whole, or
 # its own sessions, watches, waits and holdings.

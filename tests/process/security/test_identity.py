@@ -334,6 +334,8 @@ def requests(marker, session, sequencer):
         "group.order": {"content": marker},
         "group.query": {"content": marker},
         "group.relay": {"content": marker},
+        "znode.order": {"content": marker},
+        "znode.query": {"content": marker},
     }
 
 

@@ -11,6 +11,6 @@ const struct command *const commands[] = {
     &fence_command, &open_command, &elect_command, &observe_command, &watch_command,
     &history_command, &status_command, &health_command, &top_command, &member_command,
     &transfer_command, &group_command, &settings_command, &quota_command, &backup_command,
-    &setup_command, &cert_command, &credential_command, &whoami_command};
+    &setup_command, &cert_command, &credential_command, &whoami_command, &znode_command};
 
 const size_t commands_count = sizeof commands / sizeof commands[0];

@@ -13,7 +13,7 @@ extern const struct command get_command, put_command, create_command, mkdir_comm
     fence_command, open_command, elect_command, observe_command, watch_command, history_command,
     status_command, health_command, top_command, member_command, transfer_command,
     group_command, settings_command, quota_command, backup_command, setup_command, cert_command,
-    credential_command, whoami_command;
+    credential_command, whoami_command, znode_command;
 
 /* All commands, in the order of --help. */
 extern const struct command *const commands[];

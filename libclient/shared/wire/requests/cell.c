@@ -145,3 +145,13 @@ WIRE_PARAMS(OP_GROUP_QUERY, "For administrators: answers a query of `lockctl gro
 WIRE_PARAMS(OP_GROUP_RELAY, "For other cells: delivers a message of a cross-cell transaction.",
     /* check= */ NULL,
     PARAM_MESSAGE("The encoded message."));
+
+/* ------------------------------------------------------------------- znodes */
+
+WIRE_PARAMS(OP_ZNODE_ORDER, "For operators: executes a step of `lockctl znode import`.",
+    /* check= */ NULL,
+    PARAM_MESSAGE("The encoded order."));
+
+WIRE_PARAMS(OP_ZNODE_QUERY, "For operators: answers a query of `lockctl znode`.",
+    /* check= */ NULL,
+    PARAM_MESSAGE("The encoded query."));

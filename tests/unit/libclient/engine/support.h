@@ -361,6 +361,8 @@ static inline void reply_ok_at(struct world *w, const struct wire_request *to, u
     case OP_GROUP_RELAY:
     case OP_GROUP_ORDER:
     case OP_GROUP_QUERY:
+    case OP_ZNODE_ORDER:
+    case OP_ZNODE_QUERY:
         break;
     }
     reply(w, to, r);

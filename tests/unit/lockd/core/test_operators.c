@@ -4,6 +4,8 @@
  */
 #include "tests/unit/lockd/core/requests.h"
 
+#include "lease/znode/operator.h"
+
 static uint64_t last_tag;
 static char denial[512]; /* The detail of the last reply that had one. */
 static uint32_t quotas_listed;
@@ -231,6 +233,35 @@ static void a_follower_that_lags_redirects_a_new_operator(void **state)
     cell_free(cell);
 }
 
+static enum service_outcome order_import(struct cell *cell, enum znode_order kind, uint64_t znodes)
+{
+    uint8_t room[64];
+    struct writer w = writer_over(room, sizeof room);
+    write_u8(&w, (uint8_t)kind);
+    write_u64(&w, 1);
+    if (kind == ZNODE_IMPORT_BEGIN) {
+        znode_plan_write(&w, &(struct znode_plan){.znodes = znodes});
+    } else if (kind == ZNODE_IMPORT_END) {
+        write_u64(&w, znodes);
+    }
+    struct service_request request = by("ann", OP_ZNODE_ORDER, "");
+    request.order = bytes_of(w.data, w.size);
+    return run(cell, 0, &request);
+}
+
+static void a_full_cell_imports_no_znodes_but_can_abort(void **state)
+{
+    (void)state;
+    struct cell *cell = start(1, "operators");
+    service_set_shortages(cell->replica[0].s, PAXOS_DISK_LOW);
+    settle(cell);
+    assert_int_equal(order_import(cell, ZNODE_IMPORT_BEGIN, 1), SERVICE_LOW_SPACE);
+    assert_int_equal(order_import(cell, ZNODE_IMPORT_BEGIN, 0), SERVICE_DONE);
+    assert_int_equal(order_import(cell, ZNODE_IMPORT_ADD, 0), SERVICE_LOW_SPACE);
+    assert_int_equal(order_import(cell, ZNODE_IMPORT_END, 0), SERVICE_DONE);
+    cell_free(cell);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -240,6 +271,7 @@ int main(void)
         cmocka_unit_test(a_list_that_others_can_change_does_not_count),
         cmocka_unit_test(an_operator_is_not_root),
         cmocka_unit_test(only_operators_see_quotas),
+        cmocka_unit_test(a_full_cell_imports_no_znodes_but_can_abort),
         cmocka_unit_test(a_follower_that_lags_redirects_a_new_operator),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

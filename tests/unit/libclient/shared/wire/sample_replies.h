@@ -549,6 +549,16 @@ static const struct wire_reply replies[] = {
      POSITION,
      .has_content = true,
      .content = {"\1\2", 2}},
+    {.id = {"108", 3},
+     .method = OP_ZNODE_ORDER,
+     POSITION,
+     .has_content = true,
+     .content = {"\0\1", 2}},
+    {.id = {"109", 3},
+     .method = OP_ZNODE_QUERY,
+     POSITION,
+     .has_content = true,
+     .content = {"\0\2", 2}},
 };
 
 #endif

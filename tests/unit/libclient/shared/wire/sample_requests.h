@@ -428,6 +428,8 @@ static const struct wire_request requests[] = {
     {.method = OP_GROUP_ORDER, .id = {"77", 2}, .has_content = true, .content = {"\1\0\2", 3}},
     {.method = OP_GROUP_QUERY, .id = {"78", 2}, .has_content = true, .content = {"\1\1", 2}},
     {.method = OP_GROUP_RELAY, .id = {"79", 2}, .has_content = true, .content = {"\7\0", 2}},
+    {.method = OP_ZNODE_ORDER, .id = {"80", 2}, .has_content = true, .content = {"\2\0", 2}},
+    {.method = OP_ZNODE_QUERY, .id = {"81", 2}, .has_content = true, .content = {"\1\0", 2}},
 };
 
 #endif
