@@ -18,7 +18,7 @@ foreach unit : [
     'longest', 'machine', 'model', 'new_cell', 'open', 'path', 'places', 'quota', 'rows',
     'ephemeral', 'parents', 'salvage', 'salvage_znodes', 'znode_import',
     'session', 'twophase', 'twophase_bounds', 'twophase_model', 'twophase_orders',
-    'timer', 'tree', 'txn', 'txn_bounds', 'txn_model']],
+    'timer', 'tree', 'txn', 'txn_bounds', 'txn_model', 'znode', 'znode_random', 'znode_rows']],
   ['lease', [check_lib, lease_lib, paxos_lib], ['ephemeral_model']],
   ['lockd/audit', shell_lib, ['audit', 'file', 'line', 'writer']],
   ['lockd/config', shell_lib, ['config', 'other_cells']],
