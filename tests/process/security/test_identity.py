@@ -487,7 +487,7 @@ def run_all_commands(cell, principal):
         "member": ["remove", "1"], "transfer": [], "settings": ["history=2MiB"],
         "backup": [cell.folder / "backup"], "credential": ["list"], "whoami": [],
         "group": ["create", "prod"], "sessions": [], "cp": ["vault/f", "vault/g"],
-        "mv": ["vault/f", "vault/g"],
+        "mv": ["vault/f", "vault/g"], "znode": ["ls", "/"],
     }
     listed = run(LOCKCTL, "--help").stdout.decode().split("Options go")[0]
     assert set(re.findall(r"^  (\w+) ", listed, re.M)) == {*arguments, "fence", "cert", "setup"}
