@@ -64,6 +64,7 @@ views_lib = static_library('views',
   'http/views/files.c',
   'http/views/group.c', 'http/views/history.c', 'http/views/lock.c', 'http/views/locks.c',
   'http/views/parts.c', 'http/views/sessions.c', 'http/views/timeline.c', 'http/views/view.c',
+  'http/views/znodes.c',
   include_directories: root, dependencies: jansson,
   link_with: [deadlock_lib, page_lib, service_lib])
 

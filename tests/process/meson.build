@@ -52,7 +52,7 @@ slow_process_tests = [
 ]
 process_tests = slow_process_tests + [
   'acl_copies', 'simple_client', 'scripted_cell', 'console_access',
-  'znode_metrics', 'znode_limits', 'znode_audit', 'znode_recovery', 'znode_commands',
+  'znode_metrics', 'znode_limits', 'znode_audit', 'znode_recovery', 'znode_console', 'znode_commands',
   'zookeeper_words',
   'zookeeper', 'zookeeper_cell', 'zookeeper_port',
   'files', 'sync', 'implicit', 'guides', 'one_address',

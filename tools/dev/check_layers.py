@@ -117,7 +117,7 @@ TABLE = (
      Only(FIVE | {"stdio.h", "stdarg.h", "inttypes.h", "time.h"})),
     ("lockd/http/views/*",
      ["lockd/http/views/*", "lockd/http/page/page.h", "lease/api/*", "lease/lease.h",
-      "lease/browse.h", "lease/group/group.h", "lockd/core/leader.h",
+      "lease/browse.h", "lease/group/group.h", "lease/znode/operator.h", "lockd/core/leader.h",
       "libclient/shared/deadlock/stuck.h", "libclient/shared/health/health.h"],
      Only(FIVE | {"stdio.h", "stdlib.h", "inttypes.h", "jansson.h"})),
     ("lockd/http/*",

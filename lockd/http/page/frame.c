@@ -95,11 +95,11 @@ static void put_tabs(struct wire_buffer *b, const struct frame *frame, enum fram
     static const char *const tabs[FRAME_TABS][2] = {
         [FRAME_OVERVIEW] = {"Overview", ""},         [FRAME_FILES] = {"Files", "files/"},
         [FRAME_LOCKS] = {"Locks", "locks"},          [FRAME_SESSIONS] = {"Sessions", "sessions"},
-        [FRAME_GROUP] = {"Group", "group"},
+        [FRAME_GROUP] = {"Group", "group"},          [FRAME_ZNODES] = {"Znodes", "znodes/"},
     };
     HTML(b, "<div class=\"tabs\">");
     for (enum frame_tab tab = FRAME_OVERVIEW; tab < FRAME_TABS; tab++) {
-        if (tab != FRAME_GROUP || frame->in_group) {
+        if ((tab != FRAME_GROUP || frame->in_group) && (tab != FRAME_ZNODES || frame->has_znodes)) {
             wire_printf(b, "<a %shref=\"", tab == current ? "aria-current=\"true\" " : "");
             frame_put_url(b, frame, tabs[tab][1], no_path);
             wire_printf(b, "\">%s</a>", tabs[tab][0]);

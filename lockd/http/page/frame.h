@@ -15,6 +15,7 @@
 enum frame_tab {
     FRAME_OVERVIEW,
     FRAME_FILES,
+    FRAME_ZNODES,
     FRAME_LOCKS,
     FRAME_SESSIONS,
     FRAME_GROUP,
@@ -29,6 +30,7 @@ struct frame {
     bool can_sign_in;      /* The port takes credentials. */
     bool has_views;        /* The configuration lets some visitors see more than the overview. */
     bool in_group;
+    bool has_znodes;
 };
 
 /* The caller adds the title between these two.  The page needs an element with the id "content". */

@@ -218,7 +218,7 @@ static void put_json(struct wire_buffer *b, struct bytes content)
     const bool complete = put_indented(b, content);
     end_block(b);
     if (!complete) {
-        HTML(b, "<p class=\"alert\">The rest is too long to indent. The text has all of it.</p>\n");
+        HTML(b, "<p class=\"alert\">The rest is too long to indent. The download has all.</p>\n");
     } else if (content.size > JSON_CHECKED_MAX) {
         HTML(b, "<p><small>The syntax of files above 32&#160;KiB isn't checked.</small></p>\n");
     }
@@ -251,8 +251,11 @@ void content_put_section(struct view *v, struct wire_buffer *b, struct bytes con
         put_hex_page(v, b, content, offset);
     } else if (form == AS_JSON && !malformed) {
         put_json(b, content);
-    } else {
+    } else if (content.size <= LEASE_CONTENT_MAX) {
         put_text(b, content);
+    } else { /* Only a znode is this large. */
+        put_text(b, bytes_of(content.data, wire_clip(text_of(content), LEASE_CONTENT_MAX)));
+        HTML(b, "<p class=\"alert\">These are the first 256&#160;KiB. The download has all.</p>\n");
     }
     HTML(b, "</section>\n");
 }

@@ -11,6 +11,7 @@
  *     lock.c       one lock                      timeline.c  its holders and waiters over time
  *     sessions.c   all sessions, and one
  *     group.c      the cells of the group, and where the names are
+ *     znodes.c     a znode of ZooKeeper's clients
  */
 #ifndef LOCKD_HTTP_VIEWS_INTERNAL_H
 #define LOCKD_HTTP_VIEWS_INTERNAL_H
@@ -43,7 +44,7 @@ struct view_type {
 };
 
 extern const struct view_type files_view, history_view, locks_view, lock_view, deadlocks_view,
-    sessions_view, session_view, group_view;
+    sessions_view, session_view, group_view, znodes_view;
 
 struct view {
     const struct view_type *type;

@@ -15,6 +15,7 @@ enum { OLD_STATE_MS = 5000 }; /* Several elections. */
 static const struct view_type *const types[] = {
     &files_view,     &history_view,  &locks_view,   &lock_view,
     &deadlocks_view, &sessions_view, &session_view, &group_view,
+    &znodes_view,
 };
 
 /* ---------------------------------------------------------------- arguments */

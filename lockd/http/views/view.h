@@ -79,7 +79,8 @@ struct view_result {
     /* The request of the client protocol that reads the same, for the audit log. */
     enum operation method;
     bool has_path;
-    struct bytes path; /* Borrowed from the view. */
+    struct bytes path;  /* Borrowed from the view. */
+    struct bytes znode; /* The path of an OP_ZNODE_QUERY; borrowed from the view. */
 };
 
 struct view;

@@ -5,6 +5,7 @@
  */
 #include "lockd/loop/console/internal.h"
 
+#include "lease/znode/znode.h"
 #include "lockd/os/clock.h"
 
 #include <stdio.h>
@@ -98,7 +99,8 @@ struct frame pages_frame(const struct visit *visit)
                           .identified = visit->identified,
                           .can_sign_in = visit->can_sign_in,
                           .has_views = l->config->http.browse != CONFIG_BROWSE_NOBODY,
-                          .in_group = lease_group_map(service_state(l->service)) != NULL};
+                          .in_group = lease_group_map(service_state(l->service)) != NULL,
+                          .has_znodes = znode_counts(service_state(l->service)).znodes > 0};
     /* A browser resolves links against the path as it has sent it. */
     const char *target = visit->request->target;
     for (size_t i = 1, end = strcspn(target, "?"); i < end; i++) {

@@ -8,6 +8,7 @@
  */
 #include "lockd/loop/console/internal.h"
 
+#include "lease/znode/operator.h"
 #include "libclient/shared/tls/credential.h"
 #include "lockd/os/trace.h"
 
@@ -205,8 +206,15 @@ void visitor_audit(const struct visit *visit, const struct view_result *result)
         snprintf(name, sizeof name, "/ls/local%s%.*s", result->path.size > 0 ? "/" : "",
                  (int)result->path.size, (const char *)result->path.data);
     }
+    uint8_t query[HTTP_REQUEST_MAX + 64];
+    struct writer w = writer_over(query, sizeof query);
+    if (result->method == OP_ZNODE_QUERY) {
+        znode_query_write(&w,
+                          &(struct znode_query){.kind = ZNODE_QUERY_DATA, .path = result->znode});
+    }
     const struct wire_request request = {.method = result->method,
                                          .name = wire_word(name),
+                                         .content = {.data = (const char *)query, .size = w.size},
                                          .if_generation = WIRE_ANY,
                                          .if_instance = WIRE_ANY};
     const struct wire_reply reply = {
