@@ -56,6 +56,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "process"))
 sys.argv[1:] = [str(OPTIONS.build / name) for name in ("lockd/lockd", "tools/lockctl")]
 
 from differential_steps import SOURCES, SUPER, Call, Chooser, call, special_calls
+from harness import znodes
 from harness import zookeeper as zk
 from harness.cell import FIRM, Cell
 from harness.rpc import Closed
@@ -359,6 +360,8 @@ def main() -> None:
         replicas = [replica.zookeeper for replica in cell.replicas]
         with zookeeper_server(reference):
             cell.start()
+            for replica in cell.replicas:
+                znodes.connect(replica).close()
             results = [passes("special requests", Comparison(reference, replicas), compare_special)]
             results += [passes(f"seed {seed}", Comparison(reference, replicas), compare_seed, seed)
                         for seed in range(OPTIONS.first, OPTIONS.first + OPTIONS.seeds)]
