@@ -8,6 +8,8 @@
 
 #include "libclient/shared/wire/text.h"
 
+#include <assert.h>
+
 enum { STAT_SIZE = 68 };
 
 /* Its path follows. */
@@ -53,7 +55,9 @@ bool audit_zk_summarize(struct wire_buffer *b, struct bytes packet, bool is_hand
 static struct operation_head read_operation(struct reader *summary, struct wire_text *ret_path)
 {
     struct operation_head head;
-    memcpy(&head, read_raw(summary, sizeof head), sizeof head);
+    const uint8_t *stored = read_raw(summary, sizeof head);
+    assert(stored != NULL);
+    memcpy(&head, stored, sizeof head);
     *ret_path = wire_text_of((const char *)read_raw(summary, head.path_size), head.path_size);
     return head;
 }
