@@ -108,6 +108,7 @@ class Side:
         self.owners = {0: 0}  # Numbers the session ids in the order of their creation.
         self.times: dict[int, int] = {0: 0}  # Of each zxid.
         self.zxids: list[int] = []  # Those in the stats of this step.
+        self.past = [0]  # The server's zxid after each step.
 
     def connect(self, number: int, resume: bool = False, password: bytes | None = None) -> Any:
         old, how = self.clients.get(number), {}
@@ -137,8 +138,10 @@ class Side:
         self.disconnect(number)
         return error, rest
 
-    def restore_watches(self, number: int, lists: list[list[str]]) -> Any:
-        return self.exchange(number, [call(zk.set_watches, self.clients[number].zxid, *lists)])
+    def restore_watches(self, number: int, lists: list[list[str]], age: int) -> Any:
+        """As a client that has missed the last `age` steps."""
+        zxid = self.past[max(len(self.past) - 1 - age, 0)]
+        return self.exchange(number, [call(zk.set_watches, zxid, *lists)])
 
     def exchange(self, number: int, calls: list[Call]) -> list[Any]:
         """The packets up to the last reply.  ZooKeeper gets the requests one at a time, because
@@ -164,8 +167,11 @@ class Side:
         return packets
 
     def collect_events(self) -> dict[int, list[Any]]:
-        return {number: self.exchange(number, [call(zk.ping)])[:-1]
-                for number in sorted(self.connected)}
+        events = {number: self.exchange(number, [call(zk.ping)])[:-1]
+                  for number in sorted(self.connected)}
+        if self.connected:
+            self.past.append(self.clients[min(self.connected)].zxid)
+        return events
 
     def comparable(self, value: Any, zxid: int) -> Any:
         """Checks the zxids, times and owners of the stats in a reply, and takes them out."""
@@ -282,9 +288,9 @@ def reconnect(comparison: Comparison, chooser: Chooser, number: int) -> None:
     if number not in comparison.sides[0].connected:
         comparison.connect(number)
         return
-    lists = chooser.watch_lists(number)
-    comparison.both(f"client {number}: set_watches{tuple(lists)}",
-                    lambda side: side.restore_watches(number, lists))
+    lists, age = chooser.watch_lists(number), chooser.pick(0, 3, 10, 30, 100)
+    comparison.both(f"client {number}: set_watches{tuple(lists)} as of {age} steps ago",
+                    lambda side: side.restore_watches(number, lists, age))
 
 
 def take_step(comparison: Comparison, chooser: Chooser) -> None:
