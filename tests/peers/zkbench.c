@@ -33,6 +33,7 @@ enum {
     SESSION_TIMEOUT_MS = 12000,
     WARM_UP_MS = 1000,
     TICK_MS = 5,
+    CONNECTING_MAX = 32, /* More could overflow ZooKeeper's listen backlog. */
 };
 
 struct client {
@@ -129,6 +130,13 @@ static void loop_for(double ms)
     }
 }
 
+static void await_session(const struct client *c)
+{
+    while (!is_connected(c)) {
+        loop_once(TICK_MS);
+    }
+}
+
 static void open_clients(int count, char *const hosts[SERVERS])
 {
     zoo_set_debug_level(0);
@@ -149,9 +157,12 @@ static void open_clients(int count, char *const hosts[SERVERS])
         c->fd = -1;
         snprintf(c->home, sizeof c->home, "/bench/%05d", i);
         arm(c);
-        while (!is_connected(c)) {
-            loop_once(TICK_MS);
+        if (i >= CONNECTING_MAX) {
+            await_session(&clients[i - CONNECTING_MAX]);
         }
+    }
+    for (int i = 0; i < count; i++) {
+        await_session(&clients[i]);
     }
 }
 

@@ -125,14 +125,15 @@ def parse_options():
     parser.add_argument("--seconds", type=int, default=3, help="of a measurement (default: 3)")
     parser.add_argument("--rounds", type=int, default=3,
                         help="measurements of each rate, and pairs of failovers (default: 3)")
-    parser.add_argument("rows", nargs="*", metavar="ROW", help=f"{', '.join(ROWS)} (default: all)")
+    parser.add_argument("rows", nargs="*", metavar="ROW",
+                        help=f"{', '.join(ROWS)} (default: all but syncget, which has no target)")
     options = parser.parse_args()
     for row in options.rows:
         if row not in ROWS:
             parser.error(f"unknown row {row}; choose from {', '.join(ROWS)}")
     if min(options.clients, options.seconds, options.rounds) < 1:
         parser.error("clients, seconds and rounds must be at least 1")
-    options.rows = options.rows or list(ROWS)
+    options.rows = options.rows or [row for row, (_, target) in ROWS.items() if target]
     return options
 
 
