@@ -16,6 +16,11 @@
 
 #include "lockd/gateway/gateway.h"
 
+/* A target may define it before it includes this file. */
+#ifndef CELL_SERVES_ZOOKEEPER
+#define CELL_SERVES_ZOOKEEPER false
+#endif
+
 enum { REQUESTS_MAX = 64, SELF = 1, MASTER_MS = 60000, TURNS_MAX = 10000, PARTS_MAX = 64 };
 
 struct cell {
@@ -110,6 +115,7 @@ static struct service *service_of(struct cell *c)
                                           .watches_max = 100,
                                           .cache_lease_ms = 3000,
                                           .cached_max = 100,
+                                          .zookeeper = CELL_SERVES_ZOOKEEPER,
                                           .observe = on_applied,
                                           .observe_context = c};
     struct paxos_restored restored = {.hard.members = {.number = 1,
