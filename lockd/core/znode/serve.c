@@ -16,6 +16,7 @@ enum {
     READ_ROOM = 256,  /* The room for the first attempt to write a reply. */
     READ_GROWTH = 4,  /* The factor between attempts. */
     REQUEST_HEAD = 8, /* The xid and the type. */
+    EPHEMERAL_COST = 16,   /* Looking at a znode counts as this many bytes of output. */
     COMMAND_HEAD_MAX = 64, /* What a command has besides its identities and its packet. */
 };
 
@@ -115,6 +116,9 @@ static struct writer read_into_reply(struct service *s, struct zk_connection *c,
                                      const struct zk_request *q, enum zk_error *ret_error)
 {
     *ret_error = ZK_MALFORMED;
+    if (q->type == ZK_GET_EPHEMERALS) { /* It may look at many znodes, and return none. */
+        s->zookeeper->turn_bytes += EPHEMERAL_COST * znode_counts(s->state).ephemerals;
+    }
     for (size_t room = READ_ROOM, tried = 0; tried < ZOOKEEPER_REPLY_MAX;) {
         struct writer w = begin_reply(s, c, q->xid, ZK_OK, room);
         w.capacity = min_of(w.capacity, ZOOKEEPER_REPLY_MAX);
