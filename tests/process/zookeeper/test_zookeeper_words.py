@@ -6,6 +6,7 @@ import re
 from harness import zookeeper as zk
 from harness.cell import FIRM, Cell
 from harness.tap import case, main
+from harness.znodes import connect
 
 OPTIONAL = ("wchc", "wchp", "dump", "dirs", "srst", "crst", "gtmk", "stmk" + 8 * "\0")
 
@@ -25,7 +26,7 @@ def counts(address, client):
 def _():
     with Cell(1, zookeeper=True) as cell:
         address = cell.start().zookeeper
-        with zk.Client(address) as client:
+        with connect(cell.master()) as client:
             client.ok(zk.get_data("/zookeeper", watch=True))
             for letters in OPTIONAL:
                 line, = zk.word(address, letters).splitlines()
@@ -38,8 +39,8 @@ def _():
 def _():
     with Cell(zookeeper={"all_words": True}, **FIRM) as cell:
         address = cell.start().zookeeper
-        with zk.Client(address) as near, \
-                zk.Client(cell.followers()[0].zookeeper, source="127.0.0.9") as far:
+        with connect(cell.master()) as near, \
+                connect(cell.followers()[0], source="127.0.0.9") as far:
             near.ok(zk.create("/e", kind=zk.EPHEMERAL))
             for client in (near, far):
                 client.ok(zk.get_data("/e", watch=True))
@@ -62,7 +63,7 @@ def _():
 def _():
     with Cell(1, zookeeper={"all_words": True}) as cell:
         address = cell.start().zookeeper
-        with zk.Client(address) as client:
+        with connect(cell.master()) as client:
             client.ok(zk.set_watches(0, missing=["/a\n0x1"]))
             assert zk.word(address, "wchc") == f"{client.session.id:#x}\n\t/a?0x1\n\n"
             for number in range(600):
@@ -75,7 +76,7 @@ def _():
 def _():
     with Cell(1, zookeeper={"all_words": True}) as cell:
         address = cell.start().zookeeper
-        with zk.Client(address) as client:
+        with connect(cell.master()) as client:
             assert zk.word(address, "srst") == "Server stats reset.\n"
             client.ok(zk.exists("/"))
             assert (figures(address)["zk_packets_sent"], counts(address, client)) == ("1", (2, 2))

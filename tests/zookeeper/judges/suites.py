@@ -93,7 +93,17 @@ def build_go_tests():
                           ("zrLat", "^Latency min/avg/max: ([0-9]+)/([0-9]+)[.0-9]*/([0-9]+)")):
         text = re.sub(f"{name} += `.*`", f"{name} = `{pattern}`", text)
     pathlib.Path("flw.txt").write_text(text)
-    pathlib.Path("overlay.json").write_text(json.dumps({"Replace": {str(parser): "flw.txt"}}))
+    # This test writes right after it has killed its server, and doesn't retry.  A JVM takes so long
+    # to exit that the client has noticed the loss by then, but lockd doesn't.
+    test = parser.with_name("dnshostprovider_test.go")
+    kill = "ts.Servers[serverIndex].Srv.Stop()\n"
+    pathlib.Path("dns.txt").write_text(test.read_text().replace(kill, kill + """
+        for zk.State() == StateHasSession && zk.Server() == currentServer {
+            time.Sleep(time.Millisecond)
+        }
+    """))
+    pathlib.Path("overlay.json").write_text(
+        json.dumps({"Replace": {str(parser): "flw.txt", str(test): "dns.txt"}}))
     subprocess.run(["go", "test", "-vet=off", "-overlay", "overlay.json", "-c", "-o", "zk.test",
                     GO_PACKAGE], check=True,
                    env={**os.environ, "GO111MODULE": "off", "GOPATH": GO_PATH, "CGO_ENABLED": "0"})
