@@ -64,6 +64,22 @@ bool znode_acl_grants(struct bytes acl, struct bytes identities, unsigned permis
     return has_scheme(identities, ZK_TEXT("super"));
 }
 
+bool znode_permits(const struct znodes *z, const struct znode *node, struct bytes identities,
+                   enum zk_permission permission)
+{
+    struct znode_acl *acl = node->acl;
+    if (acl->request != z->requests) {
+        acl->request = z->requests;
+        acl->known = acl->granted = 0;
+    }
+    if ((acl->known & permission) == 0 &&
+        znode_acl_grants(znode_acl_list(acl), identities, permission)) {
+        acl->granted |= (uint8_t)permission;
+    }
+    acl->known |= (uint8_t)permission;
+    return (acl->granted & permission) != 0;
+}
+
 /* ----------------------------------------------------------- clients' lists */
 
 /* "user:hash".  ZooKeeper ignores colons at the end. */
@@ -191,8 +207,7 @@ struct znode_acl *znode_acl_add(struct lease_state *l, uint64_t number, struct b
         return NULL;
     }
     struct znode_acl *acl = memory_allocate(l, sizeof *acl + list.size);
-    acl->users = 0;
-    acl->size = (uint32_t)list.size;
+    *acl = (struct znode_acl){.size = (uint32_t)list.size};
     memcpy(acl->list, list.data, list.size);
     tree_insert(&l->znodes->acls, &list, &acl->by_list, compare_list);
     l->znodes->bytes += list.size;

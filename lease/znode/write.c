@@ -39,7 +39,7 @@ static bool has_room(const struct lease_state *l, size_t bytes)
 
 static bool may(const struct writing *x, const struct znode *node, enum zk_permission permission)
 {
-    return znode_acl_grants(znode_acl_list(node->acl), x->identities, permission);
+    return znode_permits(x->l->znodes, node, x->identities, permission);
 }
 
 static bool has_version(const struct zk_request *q, int32_t version)
@@ -307,6 +307,7 @@ static struct writer reply_writer(struct lease_state *l, size_t request_size)
 static struct bytes execute_request(struct writing *x, struct bytes packet)
 {
     struct zk_request q;
+    x->l->znodes->requests++;
     x->reply = reply_writer(x->l, packet.size);
     struct writer head = writer_over(write_reserve(&x->reply, ZK_REPLY_HEAD), ZK_REPLY_HEAD);
     enum zk_error error = zk_request_decode(packet, &q);
