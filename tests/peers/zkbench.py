@@ -40,7 +40,8 @@ ROWS = {
     "get": ("Reads per second", 2),
     "syncget": ("Reads after `sync` per second", None),
     "lock": ("Lock cycles per second", 2),
-    "memory": (f"MiB of three servers with {ZNODES:,} znodes", 5),
+    "memory": (f"MiB of three new servers with {ZNODES:,} znodes", 5),
+    "memory-used": ("The same, after the workloads above", None),
     "failover": ("Milliseconds from the master's death to the next lock", 4),
 }
 RATES = ("put", "get", "syncget", "lock")
@@ -98,6 +99,8 @@ def measure(options, folder):
             zkbench(systems[1], row, options.clients, JIT_SECONDS)
         for row in rates * options.rounds:
             in_turns(row, systems, zkbench, row, options.clients, options.seconds)
+        if "memory-used" in figures:
+            in_turns("memory-used", systems, memory)
         for turn in range(2 * options.rounds if "failover" in figures else 0):
             in_turns("failover", systems, failover, turn)
     return figures

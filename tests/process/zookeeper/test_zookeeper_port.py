@@ -233,10 +233,10 @@ def _():
         assert "only-here" not in ok(cell.lockctl("ls"))
 
         credential = native.call("session.open", lease_ms=60000)["session"]
-        number, secret = map(bytes.fromhex, credential.split("-"))
-        for order in ("big", "little"):
-            assert is_expired(cell.master(),
-                              zk.Session(int.from_bytes(number, order, signed=True), secret))
+        number, secret = credential.split("-")
+        for password in (secret.encode(), bytes.fromhex(secret)):
+            signed = int.from_bytes(bytes.fromhex(number), "big", signed=True)
+            assert is_expired(cell.master(), zk.Session(signed, password))
         native.call("session.close", session=credential, request=1)
 
         stolen = f"{client.session.id % 2**64:016x}-{client.session.password.hex()}"
