@@ -135,7 +135,7 @@ def _():
                         zk.create("/zookeeper/quota/a"),
                         *(zk.create(DEEP[:16384 * depth]) for depth in range(1, 5))):
             old.ok(request)
-        (cell.folder / "auth").write_text(f"bob:other\r\n{LOGIN}\n")
+        (cell.folder / "auth").write_text(f"{LOGIN}\r\nbob:other\n", encoding="utf-8-sig")
         done = cell.lockctl("-o", "json", "znode", "import", "--source-auth", cell.folder / "auth",
                             source, endpoints=cell.followers()[0].client)
         result = json.loads(ok(done))

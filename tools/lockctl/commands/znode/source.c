@@ -300,6 +300,9 @@ static enum exit_code read_credentials(const struct lockctl *ctl, const char *pa
 
 static enum exit_code authenticate(struct source *s, char *lines)
 {
+    static const char byte_order_mark[] = "\xef\xbb\xbf";
+    const size_t mark_size = sizeof byte_order_mark - 1;
+    lines += strncmp(lines, byte_order_mark, mark_size) == 0 ? mark_size : 0;
     for (char *rest, *line = strtok_r(lines, "\r\n", &rest); line != NULL;
          line = strtok_r(NULL, "\r\n", &rest)) {
         const struct bytes scheme = ZK_TEXT("digest"), secret = bytes_of(line, strlen(line));
