@@ -1,16 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """Znodes in the life of a cell: fail-overs, restarts, snapshots, backups and shortages."""
 
+import contextlib
 import itertools
 import os
+import pathlib
 import struct
 
 from harness import zookeeper as zk
 from harness.cell import FIRM, LOCKD, Cell
+from harness.group import Group
 from harness.outcome import ok
 from harness.rpc import Closed
 from harness.tap import case, main, wait_for
-from harness.znodes import LARGE, connect, populate, serving_cell, tree, wait_until_gone
+from harness.znodes import (LARGE, connect, is_expired, populate, serving_cell, tree,
+                            wait_until_gone)
 
 
 def check_kinds_survive(client, root):
@@ -159,6 +163,59 @@ def _():
             assert client.ok(zk.get_data("/0"))[0] == LARGE[:250_000]
             for number in range(written):
                 client.ok(zk.delete(f"/{number}"))
+
+
+@case("threads serve these clients as the loop does, at the master and at a follower")
+def _():
+    def has_threads(replica):
+        zk.word(replica.zookeeper, "ruok")  # Threads begin when there is work.
+        tasks = pathlib.Path(f"/proc/{replica.process.pid}/task")
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # A thread has ended.
+            return any(name.read_text().startswith("lockd-io") for name in tasks.glob("*/comm"))
+        return False
+
+    with Cell(zookeeper=True, io_threads=2, io_busy_percent=0, **FIRM) as cell:
+        for replica in (cell.start(), cell.followers()[0]):
+            wait_for("the threads", lambda replica=replica: has_threads(replica))
+            with connect(replica, source="127.0.0.9") as client:
+                path = client.ok(zk.create("/threads-", kind=zk.SEQUENTIAL))
+                client.ok(zk.add_watch(path))
+                sizes = [0, 1, 7, 8, 4097, len(LARGE)] * 20
+                for size in sizes:
+                    client.send(zk.set_data(path, LARGE[:size]), zk.get_data(path))
+                    assert (client.reply().error, client.reply().value[0]) == (zk.OK, LARGE[:size])
+                assert client.take_events() == [(zk.CHANGED, path)] * len(sizes)
+                assert client.ok(zk.who_am_i()) == [("ip", "127.0.0.9")]
+                assert zk.word(replica.zookeeper, "ruok") == "imok"
+                client.ok(zk.close_session())
+                assert client.rest() == b""
+
+
+@case("an operator's end of a session closes its connection, and its lock lasts until it expires")
+def _():
+    with serving_cell() as cell, connect(cell.master()) as other, \
+            connect(cell.followers()[0]) as hung:
+        hung.ok(zk.create("/hung", kind=zk.EPHEMERAL))
+        ok(cell.admin("sessions", "end", f"{hung.session.id:016x}"))
+        assert hung.rest() == b"" and is_expired(cell.master(), hung.session)
+        assert other.ok(zk.exists("/hung")).children == 0
+
+
+@case("in a group, each cell keeps its own znodes and their sessions while directories move")
+def _():
+    with Group("east", "west", zookeeper=True) as group:
+        east, west = (group[name].start() for name in ("east", "west"))
+        with connect(east) as first, connect(west) as second:
+            for client, data in ((first, b"east"), (second, b"west")):
+                client.ok(zk.create("/same", data, kind=zk.EPHEMERAL))
+            group.form()
+            group.ctl("put", "-p", "same/file", "native")
+            for name in group.cells:
+                group.ctl("group", "move", "same", name)
+            assert [client.ok(zk.get_data("/same"))[0] for client in (first, second)] == \
+                [b"east", b"west"]
+            first.ok(zk.set_data("/same", b""))
+            assert group.ctl("get", "same/file") == "native"
 
 
 main()
