@@ -10,6 +10,7 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 import typing
@@ -53,8 +54,9 @@ def run_pytest(files, left_out, only, **environment):
     selection = [f"not {name}" for name in left_out] + ([only] if only else [])
     environment["PYTEST_DISABLE_PLUGIN_AUTOLOAD"] = "1"
     subprocess.run([sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-v", "--tb=short",
-                    "--maxfail=20", "--junitxml=report.xml", "-k", " and ".join(selection),
-                    *files], env={**os.environ, **environment}, check=False)
+                    "--maxfail=20", "--junitxml=report.xml", "-o", "faulthandler_timeout=120",
+                    "-k", " and ".join(selection), *files],
+                   env={**os.environ, **environment}, check=False)
     return read_report("report.xml")
 
 
@@ -63,8 +65,14 @@ def run_pytest(files, left_out, only, **environment):
 def kazoo(only):
     without_server = ["test_connection_timeout", "test_invalid_hostname", "test_utils.py"]
     refused_by_lockd = ["TestReconfig", "test_sasl.py", "TestReadOnlyMode"]
+    shutil.copytree(PYTHON_PACKAGES / "kazoo", "kazoo")
+    # test_lock waits for a moment without a holder, and hangs if the next holder is faster than
+    # the waiting thread.  Makes it wait until the previous holder is gone.
+    test = pathlib.Path("kazoo/tests/test_lock.py")
+    wait = " " * 16 + "while self.active_thread"
+    test.write_text(test.read_text().replace(f"{wait}:", f"{wait} == contender:"))
     # These tests run beside others and never retry, so a stall must not depose the master.
-    return run_pytest([PYTHON_PACKAGES / "kazoo/tests"], without_server + refused_by_lockd, only,
+    return run_pytest(["kazoo/tests"], without_server + refused_by_lockd, only,
                       PATH=PATH_WITHOUT_JVM, ZOOKEEPER_CLASSPATH="unused",
                       ZOOKEEPER_VERSION="3.9.4", JUDGE_LEASE_MS="5000")
 
