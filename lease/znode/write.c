@@ -116,7 +116,9 @@ static void write_suffix(struct writer *w, uint32_t counter)
     for (size_t at = size; at > 0; rest /= 10) {
         digits[--at] = (uint8_t)('0' + rest % 10);
     }
-    digits[0] = is_negative ? '-' : digits[0];
+    if (is_negative) {
+        digits[0] = '-';
+    }
     write_raw(w, digits, size);
 }
 
