@@ -106,7 +106,7 @@ need_unpacked() {
 # are stored there too, so the machine's configuration of apt stays as it is.
 need_source() {
     local package=$1 folder=$2
-    local -a apt=(apt-get -qq -o "Dir::Etc::SourceList=$folder/sources.list"
+    local -a get=(apt-get -qq -o "Dir::Etc::SourceList=$folder/sources.list"
         -o Dir::Etc::SourceParts=/dev/null -o "Dir::State::Lists=$folder/lists"
         -o "Dir::Cache=$folder/lists")
     ! compgen -G "$folder/${package}_*.orig.tar.gz" >/dev/null || return 0
@@ -115,5 +115,5 @@ need_source() {
     # shellcheck disable=SC2016 # apt-get expands these.
     apt-get indextargets --format 'deb-src $(REPO_URI) $(RELEASE) $(COMPONENT)' \
         'Created-By: Packages' 'Origin: Debian' | sort -u >"$folder/sources.list"
-    (cd "$folder" && "${apt[@]}" update && "${apt[@]}" source --download-only "$package")
+    (cd "$folder" && "${get[@]}" update && "${get[@]}" source --download-only "$package")
 }
