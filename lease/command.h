@@ -211,7 +211,7 @@ struct lease_command {
         /* TXN, TWOPHASE_START, RESERVE: the encoded conditions and operations; see struct
          * lease_txn_reader. */
         struct bytes txn_body;
-        struct bytes identities; /* ZNODE: those of the client's connection. */
+        struct bytes identities; /* ZNODE: who the client has authenticated as. */
     };
 
     uint64_t history_bytes; /* CONFIGURE: the new size of history; 0: the default. */

@@ -5,7 +5,7 @@
  * An order begins with u8 enum znode_order | u64 the import's id, which isn't 0.  Then follow:
  *
  *     ZNODE_IMPORT_BEGIN  struct znode_plan
- *     ZNODE_IMPORT_ADD    any number of struct znode_entry, each after that of its parent
+ *     ZNODE_IMPORT_ADD    any number of struct znode_entry, parents before their children
  *     ZNODE_IMPORT_END    u64 the number of znodes that were added
  *
  * From BEGIN to END the tree is marked as unfinished, and no client gets a session.  BEGIN deletes
@@ -46,7 +46,7 @@ struct znode_status {
 struct znode_plan {
     uint64_t cell_zxid; /* From the last status.  If the tree has another one, nothing happens. */
     uint64_t source_zxid;
-    uint64_t znodes, bytes; /* That will be added.  The bytes are those of names and data. */
+    uint64_t znodes, bytes; /* Totals of the import.  `bytes` counts names and data. */
     bool replaces;          /* Delete even znodes that aren't from an unfinished import. */
 };
 

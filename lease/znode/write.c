@@ -76,7 +76,7 @@ static enum zk_error find_version(const struct writing *x, const struct zk_reque
                : ZK_BAD_VERSION;
 }
 
-/* `size` is that of the new data, which the znode gets only at the commit. */
+/* Takes the size of the new data, because the znode keeps its old data until the commit. */
 static void reply_stat(struct writing *x, const struct znode *node, size_t size)
 {
     struct zk_stat stat = znode_stat_of(node);

@@ -41,8 +41,8 @@ struct audit_entry {
     const char *section; /* NULL: none. */
     uint32_t index;
     enum operation op;
-    /* For a ZooKeeper client: the request's type, that of the multi's operation at `index`, the
-     * znode, and the zxid of the reply. */
+    /* For a ZooKeeper client: the request's type, the type of a multi's operation at `index`,
+     * the znode, and the zxid of the reply. */
     const char *zk_method, *zk_op; /* NULL: none. */
     struct wire_text path;
     uint64_t zxid;

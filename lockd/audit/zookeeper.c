@@ -2,7 +2,7 @@
  *
  * zookeeper.c -- see zookeeper.h.
  *
- * A summary is a sequence of operations: the request itself, and then those of a multi.
+ * A summary is a sequence of operations: the request itself, then each part if it is a multi.
  */
 #include "lockd/audit/zookeeper.h"
 

@@ -36,7 +36,7 @@ struct zk_session {
     struct hash_link by_id;
     uint64_t id;
     struct zk_connection *connection; /* NULL: it has none. */
-    uint32_t commands;                /* Not applied yet, also those of earlier connections. */
+    uint32_t commands;                /* Not applied yet, from this or an earlier connection. */
 };
 
 enum zk_state {

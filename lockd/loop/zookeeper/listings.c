@@ -2,7 +2,7 @@
  *
  * listings.c -- the four-letter words that list connections, sessions and watches.
  *
- * Connections and watches are the master's, also those of clients that a follower forwards.
+ * The master has all connections and watches, even if a follower forwards the client.
  */
 #include "lockd/loop/zookeeper/internal.h"
 

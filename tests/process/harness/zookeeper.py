@@ -374,7 +374,7 @@ class Session(NamedTuple):
 
 def handshake(session: Session = Session(0, NO_PASSWORD), timeout_ms: int = 60000, zxid: int = 0,
               read_only: bool | None = False) -> bytes:
-    """A connection's first packet.  With `read_only=None`, it is that of a client before 3.4."""
+    """A connection's first packet.  `read_only=None` omits the flag, as clients before 3.4 do."""
     return sized(ints(0) + long(zxid) + ints(timeout_ms) + long(session.id) +
                  sized(session.password) + (b"" if read_only is None else bytes([read_only])))
 

@@ -73,7 +73,7 @@ def _():
             busy.send(*[zk.create("/n", kind=zk.SEQUENTIAL)] * 1000)
             for _ in range(10):
                 busy.reply()
-            # Were requests counted on arrival, all those of the connection's window came first.
+            # If the limit counted requests on arrival, the flood's backlog would delay these.
             first, second = (quiet.ok(zk.create("/n", kind=zk.SEQUENTIAL)) for _ in range(2))
             assert int(second[2:]) - int(first[2:]) < 40, (first, second)
 

@@ -124,7 +124,7 @@ static inline struct lease_result apply_at(struct lease_state *l, uint64_t wall_
     return result;
 }
 
-/* The error in the head of a reply, or that of the operation that has failed a multi. */
+/* Returns the error in a reply's header, or for a multi the error of the failed operation. */
 static inline enum zk_error error_of(struct reader *reply, bool is_multi)
 {
     (void)read_raw(reply, ZK_REPLY_HEAD - sizeof(int32_t));
