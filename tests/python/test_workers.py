@@ -76,13 +76,20 @@ def test_gunicorn(cell: Cell, tmp_path: pathlib.Path, options: str) -> None:
 
 @pytest.mark.parametrize("pool", ["prefork", "threads", "gevent", "eventlet"])
 def test_celery(cell: Cell, tmp_path: pathlib.Path, pool: str) -> None:
-    folder = tmp_path / "queue"
-    folder.mkdir()
+    queue, outbox = tmp_path / "queue", tmp_path / "outbox"
+    queue.mkdir()
+    outbox.mkdir()
     settings = {"broker_url": "filesystem://", "worker_enable_remote_control": False,
                 "broker_transport_options": {
-                    "data_folder_in": str(folder), "data_folder_out": str(folder),
+                    "data_folder_in": str(queue), "data_folder_out": str(outbox),
                     "control_folder": str(tmp_path), "polling_interval": 0.1}}
     env = environment(cell, f"celery-{pool}", WORKERS_CELERY=json.dumps(settings))
     arguments = ["celery", "-A", "workers", "worker", "-P", pool, "-c", "2", "-O", "fair"]
     with serving(cell, tmp_path, arguments, env, []), celery.Celery(changes=settings) as app:
-        overlap(cell, f"celery-{pool}", lambda step: app.send_task("work", [step]))
+        def request(step: str) -> None:
+            app.send_task("work", [step])
+            # The worker reads a message's file as soon as it exists, even if it is still empty.
+            message, = outbox.iterdir()
+            message.rename(queue / message.name)
+
+        overlap(cell, f"celery-{pool}", request)
