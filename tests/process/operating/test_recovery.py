@@ -385,7 +385,7 @@ def _():
         change_sum(ahead.folder / "store.db", "+ 1")
         ahead.start(wait=False)
         behind.start()
-        wait_for("a serving master", lambda: (behind.status() or {}).get("serving"), 20)
+        cell.master()  # Either of the two: `ahead` may fetch the state before the election.
         assert "store.mended" in ahead.log()
         with cell.client() as client:
             assert client.read("node.get", name=NAME)["content"] == "49"
