@@ -7,6 +7,7 @@
  */
 #include "lease/znode/internal.h"
 
+#include "paxos/base/hash.h"
 #include "paxos/base/pure.h"
 
 struct entry {
@@ -28,23 +29,39 @@ static bool is_anyone(struct zk_id subject)
 
 /* ------------------------------------------------------------------ rights */
 
-static bool has_scheme(struct bytes identities, struct bytes scheme)
+/* A connection's identities, decoded once for all entries of a list. */
+struct identities {
+    uint32_t count;
+    struct zk_id ids[ZNODE_IDENTITIES_MAX];
+    uint64_t hashes[ZNODE_IDENTITIES_MAX]; /* Of each `id`. */
+    struct bytes address;                  /* Of the scheme "ip"; a connection has only one. */
+    bool is_super;
+};
+
+static void decode_identities(struct bytes encoded, struct identities *ret_own)
 {
-    for (struct reader r = reader_over(identities); read_left(&r) > 0;) {
-        if (bytes_equal(zk_read_id(&r).scheme, scheme)) {
-            return true;
-        }
+    ret_own->count = 0;
+    ret_own->address = bytes_of(NULL, 0);
+    ret_own->is_super = false;
+    for (struct reader r = reader_over(encoded);
+         read_left(&r) > 0 && ret_own->count < ZNODE_IDENTITIES_MAX; ret_own->count++) {
+        const struct zk_id own = zk_read_id(&r);
+        ret_own->ids[ret_own->count] = own;
+        ret_own->hashes[ret_own->count] = hash64(own.id.data, own.id.size);
+        ret_own->address = bytes_equal(own.scheme, ZK_TEXT("ip")) ? own.id : ret_own->address;
+        ret_own->is_super = ret_own->is_super || bytes_equal(own.scheme, ZK_TEXT("super"));
     }
-    return false;
 }
 
-static bool has_identity(struct bytes identities, struct zk_id subject)
+static bool has_identity(const struct identities *own, struct zk_id subject)
 {
-    const bool is_ip = bytes_equal(subject.scheme, ZK_TEXT("ip"));
-    for (struct reader r = reader_over(identities); read_left(&r) > 0;) {
-        const struct zk_id own = zk_read_id(&r);
-        if (bytes_equal(own.scheme, subject.scheme) &&
-            (is_ip ? znode_ip_matches(subject.id, own.id) : bytes_equal(subject.id, own.id))) {
+    if (bytes_equal(subject.scheme, ZK_TEXT("ip"))) {
+        return znode_ip_matches(subject.id, own->address);
+    }
+    const uint64_t hash = hash64(subject.id.data, subject.id.size);
+    for (uint32_t i = 0; i < own->count; i++) {
+        if (own->hashes[i] == hash && bytes_equal(own->ids[i].id, subject.id) &&
+            bytes_equal(own->ids[i].scheme, subject.scheme)) {
             return true;
         }
     }
@@ -53,31 +70,17 @@ static bool has_identity(struct bytes identities, struct zk_id subject)
 
 bool znode_acl_grants(struct bytes acl, struct bytes identities, unsigned permissions)
 {
+    struct identities own;
     struct reader r = reader_over(acl);
+    decode_identities(identities, &own);
     for (uint32_t count = zk_read_count(&r); count > 0; count--) {
         const struct entry entry = read_entry(&r);
         if ((entry.permissions & permissions) != 0 &&
-            (is_anyone(entry.subject) || has_identity(identities, entry.subject))) {
+            (is_anyone(entry.subject) || has_identity(&own, entry.subject))) {
             return true;
         }
     }
-    return has_scheme(identities, ZK_TEXT("super"));
-}
-
-bool znode_permits(const struct znodes *z, const struct znode *node, struct bytes identities,
-                   enum zk_permission permission)
-{
-    struct znode_acl *acl = node->acl;
-    if (acl->request != z->requests) {
-        acl->request = z->requests;
-        acl->known = acl->granted = 0;
-    }
-    if ((acl->known & permission) == 0 &&
-        znode_acl_grants(znode_acl_list(acl), identities, permission)) {
-        acl->granted |= (uint8_t)permission;
-    }
-    acl->known |= (uint8_t)permission;
-    return (acl->granted & permission) != 0;
+    return own.is_super;
 }
 
 /* ----------------------------------------------------------- clients' lists */
@@ -207,7 +210,8 @@ struct znode_acl *znode_acl_add(struct lease_state *l, uint64_t number, struct b
         return NULL;
     }
     struct znode_acl *acl = memory_allocate(l, sizeof *acl + list.size);
-    *acl = (struct znode_acl){.size = (uint32_t)list.size};
+    acl->users = 0;
+    acl->size = (uint32_t)list.size;
     memcpy(acl->list, list.data, list.size);
     tree_insert(&l->znodes->acls, &list, &acl->by_list, compare_list);
     l->znodes->bytes += list.size;

@@ -35,8 +35,6 @@ enum {
 struct znode_acl {
     struct record record; /* `key.id` is a number. */
     struct tree_link by_list;
-    uint64_t request;       /* The last one that has checked it; see znode_permits(). */
-    uint8_t known, granted; /* The permissions that this request has checked, and those it has. */
     uint32_t users;
     uint32_t size;
     uint8_t list[]; /* As in struct zk_request. */
@@ -114,7 +112,6 @@ struct znodes {
     uint32_t steps_count, steps_capacity;
     uint64_t numbers_before; /* `numbers` before the first step. */
     uint64_t planned_bytes;  /* The data of the steps. */
-    uint64_t requests;       /* Counts those that this replica has checked. */
     uint8_t *reply;          /* Of the last command. */
     size_t reply_capacity;
     uint8_t path[ZNODE_PATH_MAX]; /* Scratch. */
@@ -216,11 +213,6 @@ static inline struct bytes znode_acl_list(const struct znode_acl *acl)
 {
     return bytes_of(acl->list, acl->size);
 }
-
-/* Does the znode's ACL grant the permission?  Increment z->requests before the first call with
- * other identities.  A multi then reads a long ACL once, and not for each of its operations. */
-bool znode_permits(const struct znodes *z, const struct znode *node, struct bytes identities,
-                   enum zk_permission permission);
 
 /* Checks a client's ACL, removes duplicates, and replaces the scheme "auth" by the identities.
  * `ret_list` is in z->list.  False: the ACL is invalid, or too large. */

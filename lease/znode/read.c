@@ -126,15 +126,14 @@ static void write_ephemerals(const struct znodes *z, uint64_t session, struct by
 static enum zk_error find_readable(const struct lease_state *l, struct bytes identities,
                                    const struct zk_request *q, const struct znode **ret_node)
 {
+    const unsigned needed = ZK_MAY_READ | (q->type == ZK_GET_ACL ? ZK_MAY_ADMIN : 0);
     *ret_node = znode_find(l->znodes, q->path);
     if (*ret_node == NULL) {
         const bool has_nul = memchr(q->path.data, '\0', q->path.size) != NULL;
         return q->type == ZK_EXISTS && has_nul ? ZK_BAD_ARGUMENTS : ZK_NO_NODE;
     }
-    const bool permitted =
-        znode_permits(l->znodes, *ret_node, identities, ZK_MAY_READ) ||
-        (q->type == ZK_GET_ACL && znode_permits(l->znodes, *ret_node, identities, ZK_MAY_ADMIN));
-    return permitted ? ZK_OK : ZK_NO_AUTH;
+    return znode_acl_grants(znode_acl_list((*ret_node)->acl), identities, needed) ? ZK_OK
+                                                                                  : ZK_NO_AUTH;
 }
 
 static void write_results(const struct lease_state *l, struct bytes identities, int32_t type,
@@ -163,9 +162,13 @@ static void read_multi(const struct lease_state *l, struct bytes identities,
 {
     struct reader r = reader_over(q->rest);
     struct zk_request operation;
+    size_t acl_bytes = 0;
     while (!w->failed && zk_next_operation(&r, &operation)) {
-        const struct znode *node;
-        const enum zk_error error = find_readable(l, identities, &operation, &node);
+        const struct znode *node = NULL;
+        const enum zk_error error = acl_bytes < ZNODE_MULTI_ACLS_MAX
+                                        ? find_readable(l, identities, &operation, &node)
+                                        : ZK_SYSTEM_ERROR;
+        acl_bytes += node == NULL ? 0 : node->acl->size;
         if (error == ZK_OK) {
             zk_write_result_head(w, operation.type);
             write_results(l, identities, operation.type, node, w);
@@ -180,9 +183,6 @@ enum zk_error znode_read(const struct lease_state *l, uint64_t session, struct b
                          const struct zk_request *request, struct writer *w)
 {
     assert(zk_is(request->type, ZK_READS));
-    if (l->znodes != NULL) {
-        l->znodes->requests++;
-    }
     switch (request->type) {
     case ZK_PING:
         return ZK_OK;

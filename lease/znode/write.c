@@ -27,6 +27,7 @@ struct writing {
     uint64_t session;
     struct bytes identities;
     int64_t wall_ms;
+    size_t acl_bytes; /* See ZNODE_MULTI_ACLS_MAX. */
     struct writer reply;
 };
 
@@ -37,9 +38,17 @@ static bool has_room(const struct lease_state *l, size_t bytes)
     return l->znodes->bytes + l->znodes->planned_bytes + bytes <= l->limits.content_bytes;
 }
 
-static bool may(const struct writing *x, const struct znode *node, enum zk_permission permission)
+static bool may(struct writing *x, const struct znode *node, enum zk_permission permission)
 {
-    return znode_permits(x->l->znodes, node, x->identities, permission);
+    x->acl_bytes += node->acl->size;
+    return znode_acl_grants(znode_acl_list(node->acl), x->identities, permission);
+}
+
+static bool resolve_acl(struct writing *x, const struct zk_request *q, struct bytes *ret_acl)
+{
+    const bool valid = znode_acl_resolve(x->l->znodes, q->acl, x->identities, ret_acl);
+    x->acl_bytes += ret_acl->size;
+    return valid;
 }
 
 static bool has_version(const struct zk_request *q, int32_t version)
@@ -60,7 +69,7 @@ static bool split_path(struct bytes path, struct bytes *ret_parent, struct bytes
 }
 
 /* Finds the znode that a setData, a setACL or a check concerns. */
-static enum zk_error find_version(const struct writing *x, const struct zk_request *q,
+static enum zk_error find_version(struct writing *x, const struct zk_request *q,
                                   enum zk_permission permission, struct znode **ret_node)
 {
     struct znode *node = znode_find(x->l->znodes, q->path);
@@ -135,7 +144,7 @@ static struct bytes new_path(struct znodes *z, const struct zk_request *q,
     return bytes_of(w.data, w.failed ? 0 : w.size);
 }
 
-static enum zk_error check_new_child(const struct writing *x, const struct znode *parent,
+static enum zk_error check_new_child(struct writing *x, const struct znode *parent,
                                      struct bytes path, struct bytes *ret_name)
 {
     struct bytes parent_path;
@@ -159,7 +168,7 @@ static enum zk_error create(struct writing *x, const struct zk_request *q)
     if (!has_valid_mode(q) || !split_path(q->path, &parent_path, &name)) {
         return ZK_BAD_ARGUMENTS;
     }
-    if (!znode_acl_resolve(z, q->acl, x->identities, &acl)) {
+    if (!resolve_acl(x, q, &acl)) {
         return ZK_INVALID_ACL;
     }
     struct znode *parent = znode_find(z, parent_path);
@@ -210,6 +219,7 @@ static enum zk_error delete_znode(struct writing *x, const struct zk_request *q)
     if (node->children_count > 0) {
         return ZK_NOT_EMPTY;
     }
+    x->acl_bytes += node->acl->size; /* The master checks it for each watch. */
     update_delete(x->l, node);
     return ZK_OK;
 }
@@ -233,7 +243,7 @@ static enum zk_error set_acl(struct writing *x, const struct zk_request *q)
 {
     struct bytes acl;
     struct znode *node;
-    if (!znode_acl_resolve(x->l->znodes, q->acl, x->identities, &acl)) {
+    if (!resolve_acl(x, q, &acl)) {
         return zk_path_valid(q->path) ? ZK_INVALID_ACL : ZK_BAD_ARGUMENTS;
     }
     const enum zk_error error = find_version(x, q, ZK_MAY_ADMIN, &node);
@@ -277,7 +287,7 @@ static void execute_multi(struct writing *x, const struct zk_request *q)
     for (; error == ZK_OK && zk_next_operation(&r, &operation); tried++) {
         const bool with_stat = zk_is(operation.type, ZK_CREATES) && operation.type != ZK_CREATE;
         zk_write_result_head(&x->reply, with_stat ? ZK_CREATE2 : operation.type);
-        error = execute(x, &operation);
+        error = x->acl_bytes < ZNODE_MULTI_ACLS_MAX ? execute(x, &operation) : ZK_SYSTEM_ERROR;
     }
     if (error != ZK_OK) {
         update_roll_back(x->l);
@@ -309,7 +319,6 @@ static struct writer reply_writer(struct lease_state *l, size_t request_size)
 static struct bytes execute_request(struct writing *x, struct bytes packet)
 {
     struct zk_request q;
-    x->l->znodes->requests++;
     x->reply = reply_writer(x->l, packet.size);
     struct writer head = writer_over(write_reserve(&x->reply, ZK_REPLY_HEAD), ZK_REPLY_HEAD);
     enum zk_error error = zk_request_decode(packet, &q);

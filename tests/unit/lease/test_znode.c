@@ -141,6 +141,68 @@ static void test_acl_limits(void **state)
     fixture_end(&f);
 }
 
+/* Returns how many operations of a multi-read succeed.  The others must hit a limit. */
+static uint32_t count_reads(const struct fixture *f, const char *path, uint32_t count)
+{
+    static uint8_t packet[ZK_PACKET_MAX], reply[ZK_PACKET_MAX];
+    struct writer w = writer_over(packet, sizeof packet);
+    for (uint32_t i = 0; i < count; i++) {
+        zk_write_result_head(&w, ZK_GET_CHILDREN);
+        write_bytes(&w, text(path));
+        write_u8(&w, /* watch= */ 0);
+    }
+    zk_write_results_end(&w);
+    const struct zk_request request = {.type = ZK_MULTI_READ, .rest = bytes_of(packet, w.size)};
+    w = writer_over(reply, sizeof reply);
+    assert_int_equal(znode_read(f->l, f->session, f->identities, &request, &w), ZK_OK);
+
+    struct reader r = reader_over(bytes_of(reply, w.size));
+    uint32_t succeeded = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const bool failed = (int32_t)read_u32(&r) == ZK_ERROR;
+        (void)read_raw(&r, 1 + sizeof(int32_t));
+        assert_int_equal((int32_t)read_u32(&r), failed ? ZK_SYSTEM_ERROR : /* children= */ 0);
+        succeeded += !failed;
+    }
+    return succeeded;
+}
+
+static void test_a_multi_handles_a_limited_amount_of_acls(void **state)
+{
+    enum { SIZE = 2048, FITTING = ZNODE_MULTI_ACLS_MAX / SIZE };
+    static const struct acl_entry own = {ZK_MAY_ALL, "auth", ""};
+    static const struct {
+        struct operation pair[2];
+        uint32_t count; /* Of the operations that fit. */
+    } cases[] = {
+        {{{ZK_CHECK, "/a", .number = -1}, {ZK_SET_DATA, "/a", .number = -1}}, FITTING},
+        {{{ZK_CREATE, "/a/b", .acl = &own, .acl_count = 1}, {ZK_DELETE, "/a/b", .number = -1}},
+         FITTING / 2},
+    };
+    static struct operation operations[FITTING + 1];
+    static char id[SIZE];
+    uint8_t identities[SIZE];
+    struct writer w = writer_over(identities, sizeof identities);
+    struct fixture f;
+    (void)state;
+    memset(id, '=', SIZE - 4 * sizeof(uint32_t) - strlen("x509"));
+    zk_write_id(&w, (struct zk_id){text("x509"), text(id)});
+    fixture_begin(&f, LEASE_LIMITS_DEFAULT);
+    f.identities = bytes_of(identities, w.size);
+    assert_int_equal(EXECUTE(&f, ZK_CREATE, "/a", .acl = &own, .acl_count = 1), ZK_OK);
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        for (size_t k = 0; k < COUNT_OF(operations); k++) {
+            operations[k] = cases[i].pair[k % 2];
+        }
+        const uint64_t digest = lease_digest(f.l);
+        assert_int_equal(execute_all(&f, operations, cases[i].count + 1), ZK_SYSTEM_ERROR);
+        assert_int_equal(lease_digest(f.l), digest);
+        assert_int_equal(execute_all(&f, operations, cases[i].count), ZK_OK);
+    }
+    assert_int_equal(count_reads(&f, "/a", FITTING + 2), FITTING);
+    fixture_end(&f);
+}
+
 /* Creates ever deeper znodes with names of this size, and returns how many were accepted. */
 static uint32_t deepest(size_t name_size)
 {
@@ -278,6 +340,7 @@ int main(void)
         cmocka_unit_test(test_acl_subjects),
         cmocka_unit_test(test_each_operation_needs_its_permission),
         cmocka_unit_test(test_acl_limits),
+        cmocka_unit_test(test_a_multi_handles_a_limited_amount_of_acls),
         cmocka_unit_test(test_limits_of_paths),
         cmocka_unit_test(test_limits_of_the_cell),
         cmocka_unit_test(test_suffixes_and_versions_wrap),
