@@ -34,8 +34,8 @@ static void load_subtree(const struct record *record, size_t size, struct subtre
 {
     const struct tree_link *link = &record->by_key;
     link = link->child[1] != NULL ? tree_next(link) : link;
-    for (int level = 0; level < SUBTREE_LEVELS && link->parent != NULL; level++) {
-        link = link->parent;
+    for (int level = 0; level < SUBTREE_LEVELS && tree_parent(link) != NULL; level++) {
+        link = tree_parent(link);
     }
     t->records[0] = tree_entry(link, struct record, by_key);
     t->count = 1;

@@ -18,7 +18,7 @@
 #include "paxos/base/list.h"
 
 /* The first byte of a key. Rows are loaded in order of their kinds. */
-enum record_kind {
+enum __attribute__((packed)) record_kind {
     RECORD_COUNTERS = 1,
     RECORD_NODE = 2,
     RECORD_SESSION = 3,
@@ -61,8 +61,9 @@ enum {
 };
 
 /* A kind, and two numbers whose meaning depends on it. A key is never used again after its
- * record is deleted, so a deleted row can't be mistaken for a later one. */
-struct record_key {
+ * record is deleted, so a deleted row can't be mistaken for a later one. It is packed because
+ * each record has one. */
+struct __attribute__((packed)) record_key {
     enum record_kind kind;
     uint64_t id;  /* Node, claim, opener, timer: the node's instance. Session, outcome: the
                    * session's id. History: the revision of the chunk's first event. Quota: see
@@ -76,12 +77,12 @@ struct record_key {
 struct record {
     struct tree_link by_key;   /* In lease.records[kind], until it is removed. */
     struct list dirty_at;      /* In lease_state.dirty, while `dirty`. */
-    struct record_key key;
     uint64_t hash;     /* The record's contribution to the digest. */
-    uint32_t row_size; /* Bytes of key and value. */
+    struct record_key key;
     bool dirty;        /* Changed since the last lease_rows_mark_stored(). */
     bool stored;       /* The tables have a row of this key. */
     bool removed;      /* Stays in the dirty list until lease_rows_mark_stored(). */
+    uint32_t row_size; /* Bytes of key and value. */
 };
 
 static inline bool record_version_valid(enum record_kind kind, uint8_t version)

@@ -16,11 +16,20 @@
 #include <stddef.h>
 #include <stdint.h>
 
+enum { TREE_BALANCE_MASK = 7 };
+
 struct tree_link {
     struct tree_link *child[2]; /* [0] sorts before this entry, [1] after it. */
-    struct tree_link *parent;
-    int balance; /* Height of child[1] minus height of child[0]: -1, 0 or 1. */
+    /* The parent's address, with the balance in the bits that the alignment leaves free.  A node
+     * has several links, so a member of its own would cost each node 16 bytes or more. */
+    _Alignas(TREE_BALANCE_MASK + 1) uintptr_t above;
 };
+
+/* NULL: this is the root. */
+static inline struct tree_link *tree_parent(const struct tree_link *link)
+{
+    return (struct tree_link *)(link->above & ~(uintptr_t)TREE_BALANCE_MASK);
+}
 
 struct tree {
     struct tree_link *root;

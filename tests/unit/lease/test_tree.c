@@ -130,7 +130,7 @@ static void test_ascending_stays_flat(void **state)
     }
     compare(&tree);
     int depth = 0;
-    for (struct tree_link *link = &entries[KEYS - 1].link; link != NULL; link = link->parent) {
+    for (struct tree_link *link = &entries[KEYS - 1].link; link != NULL; link = tree_parent(link)) {
         depth++;
     }
     assert_true(depth <= 13); /* 1.44 log2(512). */
