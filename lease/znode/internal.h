@@ -23,6 +23,8 @@ enum {
     /* Larger data has rows of its own, because each new child rewrites its parent's row. */
     ZNODE_INLINE_MAX = 4096,
     ZNODE_PIECE_MAX = LEASE_CONTENT_MAX,
+    ZNODE_NAME_BITS = 15,
+    ZNODE_COUNT_BITS = 23, /* Enough for twice the default of lease_limits.nodes. */
 };
 
 /* The highest zxid that is loaded.  It leaves room for all later writes and restores. */
@@ -47,17 +49,16 @@ struct znode_piece {
     uint8_t data[];
 };
 
-/* What only a znode has that isn't ZNODE_PERSISTENT. */
+/* Precedes a znode that isn't ZNODE_PERSISTENT, in the same block of memory. */
 struct znode_lifetime {
     struct tree_link link; /* In znodes.ephemerals, or in znodes.due while `is_indexed`. */
-    struct znode *node;
     uint64_t term; /* The owner's session, the time to live in ms, or 0 for a container. */
     uint64_t key;  /* In that index: the session, or the wall clock at which it is due. */
     bool is_indexed;
 };
 
-/* The part of a znode's stat that writes change. */
-struct znode_versions {
+/* The part of a znode's stat that writes change.  Packed, so that no padding follows it. */
+struct __attribute__((packed, aligned(4))) znode_versions {
     int64_t mzxid, pzxid, mtime_ms;
     int32_t version, aversion;
     uint32_t creations; /* Children ever created: the next suffix, and the base of `cversion`. */
@@ -69,21 +70,22 @@ struct znode {
     struct tree children;
     struct znode *parent; /* NULL: this is the root. */
     struct znode_acl *acl;
-    struct znode_lifetime *lifetime; /* NULL: ZNODE_PERSISTENT. */
-    uint8_t *data;                   /* NULL: it is empty, null, or in pieces. */
     union {
-        uint64_t checksum; /* Of data up to ZNODE_INLINE_MAX. */
-        uint64_t pieces;   /* The number of larger data. */
+        uint8_t *data;   /* Up to ZNODE_INLINE_MAX; see znode_inline_data(). */
+        uint64_t pieces; /* The number of larger data. */
     };
     int64_t czxid, ctime_ms;
     struct znode_versions versions;
     uint32_t size;
-    uint32_t children_count, descendants;
-    uint16_t name_size;
-    uint8_t kind; /* enum znode_kind. */
-    bool is_null; /* Its data is null instead of empty. */
+    uint64_t children_count : ZNODE_COUNT_BITS, descendants : ZNODE_COUNT_BITS;
+    uint64_t name_size : ZNODE_NAME_BITS;
+    uint64_t kind : 2; /* enum znode_kind. */
+    bool is_null : 1;  /* Its data is null instead of empty. */
     uint8_t name[];
 };
+
+static_assert(sizeof(struct znode) <= 192, "most of a replica's memory may be znodes");
+static_assert(ZNODE_NAME_MAX < 1 << ZNODE_NAME_BITS, "the size of any name fits");
 
 /* One step of the write that is under way.  Until update_commit(), a step has changed only the
  * links, versions and ACL of znodes in memory, so it is easy to take back. */
@@ -152,9 +154,22 @@ static inline struct znode *znode_by_name(struct tree_link *link)
     return link == NULL ? NULL : tree_entry(link, struct znode, by_name);
 }
 
-static inline struct znode *znode_by_lifetime(struct tree_link *link)
+/* Empty if the data is in pieces. */
+static inline struct bytes znode_inline_data(const struct znode *node)
 {
-    return link == NULL ? NULL : tree_entry(link, struct znode_lifetime, link)->node;
+    return node->size <= ZNODE_INLINE_MAX ? bytes_of(node->data, node->size) : bytes_of(NULL, 0);
+}
+
+/* The znode must not be ZNODE_PERSISTENT. */
+static inline struct znode_lifetime *znode_lifetime(const struct znode *node)
+{
+    assert(node->kind != ZNODE_PERSISTENT);
+    return (struct znode_lifetime *)(void *)node - 1;
+}
+
+static inline struct znode *znode_by_lifetime(const struct tree_link *link)
+{
+    return link == NULL ? NULL : (void *)(tree_entry(link, struct znode_lifetime, link) + 1);
 }
 
 /* Sets l->znodes to a tree without a root.  The caller adds its record. */
@@ -164,6 +179,10 @@ void znodes_new(struct lease_state *l);
  * reference to `acl`.  `term` is as in struct znode_lifetime. */
 struct znode *znode_new(struct lease_state *l, struct bytes name, struct znode_acl *acl,
                         enum znode_kind kind, uint64_t term);
+
+/* znode_memory() is the size of what znode_free() releases: the znode and its inline data. */
+size_t znode_memory(const struct znode *node);
+void znode_free(struct lease_state *l, struct znode *node);
 
 /* These change links and counts, but no versions.  A detached znode keeps its `parent`.  `parent`
  * is NULL for the root. */

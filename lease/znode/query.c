@@ -123,7 +123,7 @@ static void write_data(const struct lease_state *l, const struct znode *node, ui
     if (offset >= node->size) {
         return;
     }
-    struct bytes data = bytes_of(node->data, node->size);
+    struct bytes data = znode_inline_data(node);
     if (node->size > ZNODE_INLINE_MAX) {
         const struct record_key key = {RECORD_ZNODE_PIECE, node->pieces, offset / ZNODE_PIECE_MAX};
         const struct znode_piece *piece =
@@ -144,7 +144,7 @@ void znode_query_answer(const struct lease_state *l, const struct znode_query *q
     }
     const struct zk_stat stat = znode_stat_of(node);
     write_u8(w, node->kind);
-    write_u64(w, node->kind == ZNODE_TTL ? node->lifetime->term : 0);
+    write_u64(w, node->kind == ZNODE_TTL ? znode_lifetime(node)->term : 0);
     zk_write_stat(w, &stat);
     struct writer head = writer_over(write_reserve(w, sizeof(uint32_t)), sizeof(uint32_t));
     const size_t start = w->size;

@@ -28,7 +28,7 @@ int64_t znode_due_ms(const struct lease_state *l)
 {
     const struct znode *node =
         l->znodes == NULL ? NULL : znode_by_lifetime(tree_first(&l->znodes->due));
-    return node == NULL ? INT64_MAX : (int64_t)node->lifetime->key;
+    return node == NULL ? INT64_MAX : (int64_t)znode_lifetime(node)->key;
 }
 
 bool znode_stat(const struct lease_state *l, struct bytes path, struct zk_stat *ret_stat)

@@ -26,6 +26,11 @@ static struct record *first_of(const struct lease_state *l, enum record_kind kin
 
 /* ------------------------------------------------------------------ values */
 
+static uint64_t checksum_of(struct bytes data)
+{
+    return data.size == 0 ? 0 : hash64(data.data, data.size);
+}
+
 /* u64 parent | u64 ACL | u8 kind | u64 term | u64 czxid, mzxid, pzxid, ctime, mtime |
  * u32 version, aversion, creations | u32 length, name | u32 size, or all ones for null |
  * u64 checksum, or the number of the pieces | the data, unless it is in pieces. */
@@ -34,7 +39,7 @@ static void encode_znode(const struct znode *node, struct writer *w, struct byte
     write_u64(w, node->parent == NULL ? 0 : node->parent->record.key.id);
     write_u64(w, node->acl->record.key.id);
     write_u8(w, node->kind);
-    write_u64(w, node->lifetime == NULL ? 0 : node->lifetime->term);
+    write_u64(w, node->kind == ZNODE_PERSISTENT ? 0 : znode_lifetime(node)->term);
     write_u64(w, (uint64_t)node->czxid);
     write_u64(w, (uint64_t)node->versions.mzxid);
     write_u64(w, (uint64_t)node->versions.pzxid);
@@ -45,8 +50,8 @@ static void encode_znode(const struct znode *node, struct writer *w, struct byte
     write_u32(w, node->versions.creations);
     write_bytes(w, znode_name(node));
     write_u32(w, node->is_null ? NULL_DATA : node->size);
-    write_u64(w, node->checksum);
-    *ret_tail = bytes_of(node->data, node->data == NULL ? 0 : node->size);
+    *ret_tail = znode_inline_data(node);
+    write_u64(w, node->size > ZNODE_INLINE_MAX ? node->pieces : checksum_of(*ret_tail));
 }
 
 /* After the version: RECORD_ZNODES has u64 zxid | u64 last number | u64 import | u8 unfinished.
@@ -73,9 +78,7 @@ void znode_record_encode(const struct record *record, struct writer *w, struct b
 size_t znode_record_size(const struct record *record)
 {
     if (record->key.kind == RECORD_ZNODE) {
-        const struct znode *node = RECORD_AS(znode, record);
-        return sizeof *node + node->name_size + (node->data == NULL ? 0 : node->size) +
-               (node->lifetime == NULL ? 0 : sizeof *node->lifetime);
+        return znode_memory(RECORD_AS(znode, record));
     }
     if (record->key.kind == RECORD_ZNODES) {
         const struct znodes *z = RECORD_AS(znodes, record);
@@ -89,10 +92,7 @@ size_t znode_record_size(const struct record *record)
 void znode_record_release(struct lease_state *l, struct record *record)
 {
     if (record->key.kind == RECORD_ZNODE) {
-        struct znode *node = RECORD_AS(znode, record);
-        memory_release(l, node->data, node->size);
-        memory_release(l, node->lifetime, sizeof *node->lifetime);
-        memory_release(l, node, sizeof *node + node->name_size);
+        znode_free(l, RECORD_AS(znode, record));
     } else if (record->key.kind == RECORD_ZNODES) {
         struct znodes *z = RECORD_AS(znodes, record);
         memory_release(l, z->steps, z->steps_capacity * sizeof *z->steps);
@@ -188,7 +188,7 @@ static bool has_valid_data(const struct lease_state *l, const struct znode_row *
     if (row->size > ZNODE_INLINE_MAX) {
         return row->size <= ZK_PACKET_MAX && has_pieces(l, row->checksum, row->size);
     }
-    return row->checksum == (row->size == 0 ? 0 : hash64(row->data.data, row->size));
+    return row->checksum == checksum_of(row->data);
 }
 
 static bool has_valid_lifetime(const struct lease_state *l, const struct znode_row *row)
@@ -244,9 +244,11 @@ struct znode *znode_row_load(struct lease_state *l, struct record_key key,
     node->ctime_ms = row->ctime_ms;
     node->versions = row->versions;
     znode_set_data(l, node, row->data);
-    z->bytes += row->size - node->size;
-    node->size = row->size;
-    node->checksum = row->checksum;
+    if (row->size > ZNODE_INLINE_MAX) {
+        z->bytes += row->size;
+        node->size = row->size;
+        node->pieces = row->checksum;
+    }
     node->is_null = row->is_null;
     znode_attach(z, parent, node);
     record_added(l, &node->record, key);
@@ -298,12 +300,12 @@ static bool add_znode(const struct znode *node, struct sums *sums)
     for (struct tree_link *link = tree_first(&node->children); link != NULL;
          link = tree_next(link)) {
         children += znode_by_name(link)->parent == node;
-        descendants += 1 + znode_by_name(link)->descendants;
+        descendants += 1u + znode_by_name(link)->descendants;
     }
     for (uint32_t at = 0; node->size > ZNODE_INLINE_MAX && at < node->size; at += ZNODE_PIECE_MAX) {
         sums->pieces += hash_of_piece(node->pieces, at / ZNODE_PIECE_MAX);
     }
-    const bool is_indexed = node->lifetime != NULL && node->lifetime->is_indexed;
+    const bool is_indexed = node->kind != ZNODE_PERSISTENT && znode_lifetime(node)->is_indexed;
     sums->znodes++;
     sums->ephemerals += node->kind == ZNODE_EPHEMERAL;
     sums->bytes += node->name_size + node->size;
@@ -343,8 +345,9 @@ bool znodes_consistent(const struct lease_state *l)
     }
     for (struct record *r = first_of(l, RECORD_ZNODE); r != NULL; r = record_next(r)) {
         const struct znode *node = RECORD_AS(znode, r);
-        valid = add_znode(node, &sums) && valid &&
-                (node->kind != ZNODE_EPHEMERAL || session_find(l, node->lifetime->term) != NULL);
+        const bool is_orphan =
+            node->kind == ZNODE_EPHEMERAL && session_find(l, znode_lifetime(node)->term) == NULL;
+        valid = add_znode(node, &sums) && valid && !is_orphan;
     }
     for (struct record *r = first_of(l, RECORD_ZNODE_ACL); r != NULL; r = record_next(r)) {
         valid = valid && RECORD_AS(znode_acl, r)->users > 0;
@@ -355,7 +358,7 @@ bool znodes_consistent(const struct lease_state *l)
         sums.pieces -= hash_of_piece(r->key.id, r->key.sub);
     }
     return valid && z->root != NULL && z->steps_count == 0 && sums.pieces == 0 &&
-           sums.znodes == z->count && sums.znodes == z->root->descendants + 1 &&
+           sums.znodes == z->count && sums.znodes == z->root->descendants + 1u &&
            sums.acl_users == z->count && sums.ephemerals == z->ephemerals_count &&
            sums.bytes == z->bytes && sums.indexed == count_of(&z->ephemerals) + count_of(&z->due);
 }

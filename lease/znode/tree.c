@@ -16,20 +16,44 @@ void znodes_new(struct lease_state *l)
     memset(l->znodes, 0, offsetof(struct znodes, path));
 }
 
+static size_t lifetime_size(enum znode_kind kind)
+{
+    return kind == ZNODE_PERSISTENT ? 0 : sizeof(struct znode_lifetime);
+}
+
+static size_t block_size(enum znode_kind kind, size_t name_size)
+{
+    return lifetime_size(kind) + sizeof(struct znode) + name_size;
+}
+
 struct znode *znode_new(struct lease_state *l, struct bytes name, struct znode_acl *acl,
                         enum znode_kind kind, uint64_t term)
 {
     assert(name.size <= ZNODE_NAME_MAX);
-    struct znode *node = memory_allocate(l, sizeof *node + name.size);
-    *node = (struct znode){.acl = acl, .name_size = (uint16_t)name.size, .kind = (uint8_t)kind};
+    uint8_t *block = memory_allocate(l, block_size(kind, name.size));
+    struct znode *node = (void *)(block + lifetime_size(kind));
+    *node = (struct znode){
+        .acl = acl, .name_size = name.size % (1 << ZNODE_NAME_BITS), .kind = kind & 3};
     if (name.size > 0) {
         memcpy(node->name, name.data, name.size);
     }
     if (kind != ZNODE_PERSISTENT) {
-        node->lifetime = memory_allocate(l, sizeof *node->lifetime);
-        *node->lifetime = (struct znode_lifetime){.node = node, .term = term};
+        *znode_lifetime(node) = (struct znode_lifetime){.term = term};
     }
     return node;
+}
+
+size_t znode_memory(const struct znode *node)
+{
+    return block_size(node->kind, node->name_size) + znode_inline_data(node).size;
+}
+
+void znode_free(struct lease_state *l, struct znode *node)
+{
+    const struct bytes data = znode_inline_data(node);
+    memory_release(l, (void *)data.data, data.size);
+    memory_release(l, (uint8_t *)node - lifetime_size(node->kind),
+                   block_size(node->kind, node->name_size));
 }
 
 static int compare_name(const void *name, const struct tree_link *link)
@@ -41,6 +65,7 @@ static int compare_name(const void *name, const struct tree_link *link)
 void znode_attach(struct znodes *z, struct znode *parent, struct znode *node)
 {
     const struct bytes name = znode_name(node);
+    assert(z->count < 1 << ZNODE_COUNT_BITS);
     node->parent = parent;
     if (parent == NULL) {
         z->root = node;
@@ -143,7 +168,7 @@ struct zk_stat znode_stat_of(const struct znode *node)
         /* Each child was created once, and those that are gone were deleted once. */
         .cversion = (int32_t)(2 * v->creations - node->children_count),
         .aversion = v->aversion,
-        .owner = node->kind == ZNODE_EPHEMERAL ? node->lifetime->term : 0,
+        .owner = node->kind == ZNODE_EPHEMERAL ? znode_lifetime(node)->term : 0,
         .size = node->size,
         .children = node->children_count,
         .pzxid = v->pzxid,
@@ -183,19 +208,17 @@ void znode_set_data(struct lease_state *l, struct znode *node, struct bytes data
         record_removed(l, find_piece(l, node, at));
     }
     if (data.size != node->size) {
-        memory_release(l, node->data, node->size);
+        memory_release(l, (void *)znode_inline_data(node).data, node->size);
         node->data =
             data.size > 0 && data.size <= ZNODE_INLINE_MAX ? memory_allocate(l, data.size) : NULL;
     }
     l->znodes->bytes += data.size - node->size;
     node->size = (uint32_t)data.size;
     node->is_null = data.data == NULL;
-    node->checksum = 0;
     if (data.size > ZNODE_INLINE_MAX) {
         add_pieces(l, node, data);
     } else if (data.size > 0) {
         memcpy(node->data, data.data, data.size);
-        node->checksum = hash64(data.data, data.size);
     }
 }
 
@@ -224,8 +247,8 @@ static int compare_lifetime(const void *key, const struct tree_link *link)
     const struct index_key *wanted = key;
     const struct znode_lifetime *lifetime = tree_entry(link, const struct znode_lifetime, link);
     const int by_key = tree_compare_numbers(wanted->key, lifetime->key);
-    return by_key != 0 ? by_key
-                       : tree_compare_numbers(wanted->number, lifetime->node->record.key.id);
+    const uint64_t number = znode_by_lifetime(link)->record.key.id;
+    return by_key != 0 ? by_key : tree_compare_numbers(wanted->number, number);
 }
 
 static struct tree *index_of(struct znodes *z, const struct znode *node)
@@ -235,26 +258,26 @@ static struct tree *index_of(struct znodes *z, const struct znode *node)
 
 void znode_unindex(struct znodes *z, struct znode *node)
 {
-    if (node->lifetime != NULL && node->lifetime->is_indexed) {
-        tree_remove(index_of(z, node), &node->lifetime->link);
-        node->lifetime->is_indexed = false;
+    if (node->kind != ZNODE_PERSISTENT && znode_lifetime(node)->is_indexed) {
+        tree_remove(index_of(z, node), &znode_lifetime(node)->link);
+        znode_lifetime(node)->is_indexed = false;
     }
 }
 
 /* A container that never had a child stays, because its creator is about to add one. */
 bool znode_may_end(const struct znode *node)
 {
-    return node->lifetime != NULL && node->children_count == 0 &&
+    return node->kind != ZNODE_PERSISTENT && node->children_count == 0 &&
            (node->kind != ZNODE_CONTAINER || node->versions.creations > 0);
 }
 
 void znode_index(struct znodes *z, struct znode *node)
 {
-    struct znode_lifetime *lifetime = node->lifetime;
     znode_unindex(z, node);
     if (!znode_may_end(node)) {
         return;
     }
+    struct znode_lifetime *lifetime = znode_lifetime(node);
     lifetime->key = lifetime->term;
     if (node->kind == ZNODE_TTL) {
         lifetime->key += (uint64_t)node->versions.mtime_ms + 1;
@@ -267,7 +290,7 @@ void znode_index(struct znodes *z, struct znode *node)
 static struct znode *if_owned(struct tree_link *link, uint64_t session)
 {
     struct znode *node = znode_by_lifetime(link);
-    return node != NULL && node->lifetime->term == session ? node : NULL;
+    return node != NULL && znode_lifetime(node)->term == session ? node : NULL;
 }
 
 struct znode *znode_first_ephemeral(const struct znodes *z, uint64_t session)
@@ -279,5 +302,5 @@ struct znode *znode_first_ephemeral(const struct znodes *z, uint64_t session)
 
 struct znode *znode_next_ephemeral(const struct znode *node)
 {
-    return if_owned(tree_next(&node->lifetime->link), node->lifetime->term);
+    return if_owned(tree_next(&znode_lifetime(node)->link), znode_lifetime(node)->term);
 }

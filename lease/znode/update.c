@@ -171,8 +171,7 @@ static void take_back(struct lease_state *l, const struct znode_step *step)
         node->parent->versions = step->before;
         znode_detach(l->znodes, node);
         znode_acl_unshare(l, node->acl);
-        node->record.key.kind = RECORD_ZNODE;
-        znode_record_release(l, &node->record);
+        znode_free(l, node);
         return;
     case STEP_DELETE:
         node->parent->versions = step->before;
