@@ -8,6 +8,7 @@
  */
 #include "lockd/store/internal.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 enum { TRIM_SLOTS_MAX = 4096 }; /* Log rows that one checkpoint may delete. */
@@ -320,16 +321,39 @@ static bool trim_log(struct store *store, uint64_t trim, uint64_t applied_slot)
     return store_run(store, STMT_LOG_TRIM);
 }
 
+/* Rows with equal keys keep their order. */
+static int compare_rows(const void *left, const void *right)
+{
+    const struct lease_row *a = *(const struct lease_row *const *)left;
+    const struct lease_row *b = *(const struct lease_row *const *)right;
+    const int order = bytes_compare(a->key, b->key);
+    return order != 0 ? order : (a > b) - (a < b);
+}
+
+/* Writes in the order of the keys, so that SQLite needs each page once and a small cache suffices.
+ * Without memory for sorting, any order will do. */
+static bool put_rows(struct store *store, const struct lease_row *rows, uint32_t count)
+{
+    const struct lease_row **sorted = count > 1 ? malloc(count * sizeof(void *)) : NULL;
+    bool written = true;
+    if (sorted != NULL) {
+        for (uint32_t i = 0; i < count; i++) {
+            sorted[i] = &rows[i];
+        }
+        qsort(sorted, count, sizeof(void *), compare_rows);
+    }
+    for (uint32_t i = 0; i < count && written; i++) {
+        written = store_row_put(store, sorted != NULL ? sorted[i] : &rows[i]);
+    }
+    free(sorted);
+    return written;
+}
+
 static bool put_set(struct store *store, const struct store_set *set)
 {
     assert(set->applied_slot >= store->applied_slot);
-    for (uint32_t i = 0; i < set->rows_count; i++) {
-        if (!store_row_put(store, &set->rows[i])) {
-            return false;
-        }
-    }
     const uint64_t damaged = store->scrub.damaged_slot;
-    return store_applied_put(store, set) &&
+    return put_rows(store, set->rows, set->rows_count) && store_applied_put(store, set) &&
            trim_log(store, set->trim > damaged ? set->trim : damaged, set->applied_slot);
 }
 

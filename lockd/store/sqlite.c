@@ -59,7 +59,9 @@ struct setting {
  *                                in each commit.  The file never shrinks.
  *     cell_size_check,           A damaged page or schema is an error.
  *     trusted_schema
- *     temp_store, cache_size     There are no temporary files, and the cache is bounded.
+ *     temp_store                 There are no temporary files.
+ *     cache_size                 Requests are served from memory, and a checkpoint writes its rows
+ *                                in order.  A larger transaction spills pages into the WAL.
  */
 static const struct setting settings[] = {
     {"locking_mode", "EXCLUSIVE", "exclusive"},
@@ -67,7 +69,7 @@ static const struct setting settings[] = {
     {"cell_size_check", "ON", "1"},
     {"trusted_schema", "OFF", "0"},
     {"temp_store", "MEMORY", "2"},
-    {"cache_size", "-8192", "-8192"},
+    {"cache_size", "-1024", "-1024"},
     {"journal_mode", "WAL", "wal"},
     {"synchronous", "FULL", "2"},
     {"wal_autocheckpoint", "0", "0"},
