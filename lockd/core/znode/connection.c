@@ -11,8 +11,6 @@
 #include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
-enum { OUTPUT_FIRST = 512 };
-
 /* ---------------------------------------------------------------- lifetime */
 
 static uint64_t hash_of_connection(const void *s, const struct hash_link *link)
@@ -180,12 +178,17 @@ void zk_dequeue(struct service *s, struct zk_connection *c)
 
 struct writer zk_packet_begin(struct service *s, struct zk_connection *c, size_t room)
 {
+    struct zookeeper *z = s->zookeeper;
     struct zookeeper_send *out = &c->output;
     const size_t start = out->packets.size + ZK_LENGTH_SIZE;
-    s->zookeeper->buffered -= out->capacity;
+    z->buffered -= out->capacity;
+    if (out->capacity == 0 && z->spares_count > 0) {
+        out->packets.data = z->spares[--z->spares_count];
+        out->capacity = ZK_OUTPUT_FIRST;
+    }
     uint8_t *data = table_grow(s, (void *)out->packets.data, out->packets.size, &out->capacity,
-                               max_of(start + room, OUTPUT_FIRST), 1);
-    s->zookeeper->buffered += out->capacity;
+                               max_of(start + room, ZK_OUTPUT_FIRST), 1);
+    z->buffered += out->capacity;
     out->packets.data = data;
     return writer_over(data + start, out->capacity - start);
 }

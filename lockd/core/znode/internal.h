@@ -17,7 +17,9 @@
 #include "paxos/base/list.h"
 
 enum {
-    ZK_OUTPUT_PAUSE = 256 * 1024,   /* Output at which a connection's requests wait. */
+    ZK_SPARES_MAX = 256,
+    ZK_OUTPUT_FIRST = 512,           /* Bytes of a new output buffer. */
+    ZK_OUTPUT_PAUSE = 256 * 1024,    /* Output at which a connection's requests wait. */
     ZK_TURN_BYTES = 4 * 1024 * 1024, /* Output of a turn at which all requests wait. */
 };
 
@@ -115,6 +117,11 @@ struct zookeeper {
     struct zookeeper_send *sends;
     struct zookeeper_answer *answers;
     size_t sends_capacity, answers_capacity;
+
+    /* Unused output buffers of ZK_OUTPUT_FIRST bytes.  If each reply freed its buffer, new znodes
+     * would fill these gaps and leave an unusable fragment in each. */
+    void *spares[ZK_SPARES_MAX];
+    uint32_t spares_count;
 };
 
 static inline struct bytes zk_identities(const struct zk_connection *c)

@@ -30,6 +30,9 @@ void zookeeper_free(struct service *s)
     zookeeper_lost(s);
     zk_send_output(s);
     zookeeper_recycle(s);
+    while (z->spares_count > 0) {
+        table_free(s, z->spares[--z->spares_count], ZK_OUTPUT_FIRST, 1);
+    }
     table_end(s, &z->connections);
     table_end(s, &z->sessions);
     table_end(s, &z->watched);
@@ -164,7 +167,12 @@ void zookeeper_recycle(struct service *s)
 {
     struct zookeeper *z = s->zookeeper;
     for (uint32_t i = 0; i < z->output.sends_count; i++) {
-        table_free(s, (void *)z->sends[i].packets.data, z->sends[i].capacity, 1);
+        void *buffer = (void *)z->sends[i].packets.data;
+        if (z->sends[i].capacity == ZK_OUTPUT_FIRST && z->spares_count < ZK_SPARES_MAX) {
+            z->spares[z->spares_count++] = buffer;
+        } else {
+            table_free(s, buffer, z->sends[i].capacity, 1);
+        }
     }
     z->output = (struct zookeeper_output){.sends = NULL};
     z->turn_bytes = 0;
