@@ -14,7 +14,7 @@
 
 #include "paxos/base/pure.h"
 
-enum { DEAD_TOLERATED = 2 * 1024 * 1024 }; /* Bytes in freed blocks. */
+enum { DEAD_TOLERATED = 1024 * 1024 }; /* Bytes in freed blocks. */
 
 struct block {
     uint32_t size; /* Includes this head; a multiple of ARENA_ALIGN. */

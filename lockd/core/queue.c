@@ -168,8 +168,8 @@ struct pending pending_take(struct pending_queue *q)
     assert(q->slots_count > 0 && q->count > q->queued);
     struct pending_slot *slot = &q->slots[q->slots_first];
     const struct pending command = *command_at(q, 0);
-    q->first = q->first + 1 == q->capacity ? 0 : q->first + 1;
     q->count--;
+    q->first = q->count == 0 || q->first + 1 == q->capacity ? 0 : q->first + 1;
     uncount_bulk(q, &command);
     slot->count--;
     if (slot->count == 0) {

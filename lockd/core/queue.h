@@ -80,7 +80,7 @@ struct pending_slot {
 enum { PENDING_SLOTS_MAX = 256 }; /* Slots proposed and not yet applied. */
 
 struct pending_queue {
-    struct pending *commands; /* Ring of `capacity`. */
+    struct pending *commands; /* Ring of `capacity`.  Like `bytes`, it restarts when empty. */
     uint32_t capacity;
     uint32_t first;
     uint32_t count;

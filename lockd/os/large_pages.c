@@ -13,7 +13,7 @@
 
 enum {
     PAGE_BYTES = 2 * 1024 * 1024,
-    LARGE_BYTES = 32 * 1024 * 1024, /* Growth from which a heap counts as large. */
+    LARGE_BYTES = 64 * 1024 * 1024, /* Growth from which a heap counts as large. */
     STEP_BYTES = 64 * 1024 * 1024,
     /* Setting the step ends the C library's own adaptation of this value.  Larger blocks come
      * from the kernel, and return to it. */

@@ -91,6 +91,7 @@ static void take_slot(struct fixture *f)
         assert_int_equal(command.tag, ++f->taken);
         assert_int_equal(command.size, size_of_tag(command.tag));
     }
+    assert_true(f->q.count > 0 || f->q.first == 0); /* An empty ring restarts. */
     oldest = pending_oldest(&f->q);
     assert_true(oldest == NULL || oldest->slot == slot + 1);
 }

@@ -19,7 +19,7 @@
 
 enum {
     BLOCK = 200,
-    BLOCKS = 800000,               /* 160 MB in all. */
+    BLOCKS = 1000000,              /* 200 MB in all. */
     SMALL_HEAP = 16 * 1024 * 1024, /* More than this test uses before. */
 };
 
