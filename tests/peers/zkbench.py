@@ -2,12 +2,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Measures three ZooKeeper servers and three lockd replicas in turns, with ZooKeeper's C client.
 
-    tests/peers/zkbench.py                       # under four minutes
+    tests/peers/zkbench.py                       # about six minutes
     tests/peers/zkbench.py --rounds 1 put get    # only these rows
 
-Prints a Markdown table of medians.  The exit status is 1 if lockd misses a target.  Both systems
-have their default settings, and sync each write to a folder in TMPDIR, which must be on a disk.
-Nothing else should run meanwhile.
+Prints a Markdown table of medians.  Each ratio is the median of the ratios within a round, because
+the speed of a virtual machine changes within seconds.  The exit status is 1 if lockd misses a
+target.  Both systems have their default settings, and sync each write to a folder in TMPDIR, which
+must be on a disk.  Nothing else should run meanwhile.
 
 LOCKD_BUILD is the build's folder (default: build).  Needs root, and the packages of Debian
 libzookeeper-java, libzookeeper-st-dev and default-jre-headless.
@@ -101,7 +102,7 @@ def measure(options, folder):
             in_turns(row, systems, zkbench, row, options.clients, options.seconds)
         if "memory-used" in figures:
             in_turns("memory-used", systems, memory)
-        for turn in range(2 * options.rounds if "failover" in figures else 0):
+        for turn in range(options.rounds if "failover" in figures else 0):
             in_turns("failover", systems, failover, turn)
     return figures
 
@@ -113,10 +114,10 @@ def report(figures):
     for row, pairs in figures.items():
         title, target = ROWS[row]
         ours, theirs = (statistics.median(column) for column in zip(*pairs))
-        ratio = ours / theirs if row in RATES else theirs / ours
+        ratio = statistics.median(a / b if row in RATES else b / a for a, b in pairs)
         missed = target is not None and ratio < target
         met = met and not missed
-        print(f"| {title} | {ours:,.0f} | {theirs:,.0f} | {ratio:.1f} | "
+        print(f"| {title} | {ours:,.0f} | {theirs:,.0f} | {ratio:.2f} | "
               f"{target or 'none'}{', missed' if missed else ''} |")
     return met
 
@@ -125,9 +126,9 @@ def parse_options():
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--clients", type=int, default=256, help="sessions (default: 256)")
-    parser.add_argument("--seconds", type=int, default=3, help="of a measurement (default: 3)")
-    parser.add_argument("--rounds", type=int, default=3,
-                        help="measurements of each rate, and pairs of failovers (default: 3)")
+    parser.add_argument("--seconds", type=int, default=2, help="of a measurement (default: 2)")
+    parser.add_argument("--rounds", type=int, default=9,
+                        help="measurements of each rate and of the failover (default: 9)")
     parser.add_argument("rows", nargs="*", metavar="ROW",
                         help=f"{', '.join(ROWS)} (default: all but syncget, which has no target)")
     options = parser.parse_args()
