@@ -39,6 +39,7 @@ fuzz_targets = {
   'store': {'link_with': store_lib},
   'text': {'link_with': [lease_lib, wire_lib]},
   'txn_file': {'dependencies': fuzz_lockctl},
+  'znodes': {'link_with': lease_lib},
   'zookeeper': {'link_with': shell_lib},
   # lockctl and the client's engine have functions of the same name.
   'words': {'link_with': page_lib, 'dependencies': fuzz_lockctl,
