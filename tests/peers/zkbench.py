@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Measures three ZooKeeper servers and three lockd replicas in turns, with ZooKeeper's C client.
 
-    tests/peers/zkbench.py                       # about six minutes
+    tests/peers/zkbench.py                       # about four minutes
     tests/peers/zkbench.py --rounds 1 put get    # only these rows
 
 Prints a Markdown table of medians.  Each ratio is the median of the ratios within a round, because
