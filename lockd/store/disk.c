@@ -118,16 +118,26 @@ static enum store_rc rewrite_page(struct store *store, uint64_t page, uint64_t s
     return STORE_OK;
 }
 
-/* Changes the checksums twice, because SQLite doesn't write a row that stays the same. */
+/* Changes the checksums twice, because SQLite doesn't write a row that stays the same.  A vote's
+ * checksum also changes its size, or SQLite would write only the page that holds the checksum. */
 static bool write_twice(struct store *store, enum store_stmt which)
 {
     const bool changed = store_run(store, which);
     return changed && store_run(store, which);
 }
 
-/* Writes the promise and the votes again.  No other replica has them, and they were used so
- * lately that SQLite's cache should have their pages.  While space is low, it does nothing,
- * because a write that fails would be final. */
+/* A failure is left to the scrubber, which finds the damage and reports it. */
+void store_cache_votes(struct store *store)
+{
+    store_bind_u64(store, STMT_VOTES_TOUCH, 1, store->chosen_mark);
+    if (!store_run(store, STMT_VOTES_TOUCH)) {
+        (void)sqlite3_reset(store->stmt[STMT_VOTES_TOUCH]);
+    }
+}
+
+/* Writes the promise and the votes again.  No other replica has them, but SQLite's cache should
+ * have their pages; see store_cache_votes().  While space is low, it does nothing, because a write
+ * that fails would be final. */
 static enum store_rc rewrite_own(struct store *store)
 {
     if (!store_has_room(store)) {
@@ -152,12 +162,12 @@ static enum store_rc check_page(struct store *store, uint64_t page, struct page_
     }
     enum store_rc rc = rewrite_page(store, page, sums->sum[page], &lost);
     if (rc == STORE_OK && lost) {
+        *ret_lost = true; /* Even after a rewrite, which may have copied the damage. */
         rc = rewrite_own(store);
         lost = rc == STORE_OK && !disk_has(store, page, sums->sum[page]);
     }
     if (rc == STORE_OK && lost) {
         sums->sum[page] = 0; /* Its rows are searched once, and not in SQLite's cache. */
-        *ret_lost = true;
         (void)sqlite3_db_release_memory(store->db);
     } else if (rc == STORE_OK) {
         scrub->found = true;

@@ -107,7 +107,10 @@ enum store_meta {
     X(STMT_COPY_SIZES, "SELECT key, length(value) FROM state WHERE copy = ?1 ORDER BY key")    \
     X(STMT_COPY_DELETE, "DELETE FROM state WHERE copy = ?1 AND key <= ?2")                     \
     X(STMT_META_FLIP, "UPDATE meta SET sum = ~sum")                                            \
-    X(STMT_VOTES_FLIP, "UPDATE log SET sum = ~sum WHERE slot > ?1")                            \
+    X(STMT_VOTES_FLIP, "UPDATE log SET sum = CASE typeof(sum) WHEN 'integer'"                  \
+                       " THEN CAST(sum AS BLOB) ELSE CAST(sum AS INTEGER) END WHERE slot > ?1") \
+    X(STMT_VOTES_TOUCH, "SELECT 1 FROM meta WHERE sum <> sum"                                  \
+                        " UNION ALL SELECT 1 FROM log WHERE slot > ?1 AND sum <> sum")         \
     X(STMT_FREELIST, "PRAGMA freelist_count")                                                  \
     X(STMT_FORMAT, "PRAGMA user_version")
 
@@ -331,6 +334,11 @@ void page_sums_put(struct page_sums *sums, const void *data, int size, sqlite3_i
 /* Compares the next part of the file with the disk, and repairs the disk where it can.
  * `*ret_lost`: a page is lost, so all rows must be searched.  In disk.c. */
 enum store_rc store_check_disk(struct store *store, struct store_scrub *scrub, bool *ret_lost);
+
+/* Reads the promise and the open votes into SQLite's cache, from which store_check_disk() can write
+ * them again.  Call it after writing or reading many rows, whose pages displace them. */
+void store_cache_votes(struct store *store);
+
 enum store_rc store_open_disk(struct store *store);
 void store_close_disk(struct store *store);
 

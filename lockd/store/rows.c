@@ -420,6 +420,9 @@ enum store_rc store_write(struct store *store, const struct store_batch *batches
     }
     if (store_run(store, STMT_BEGIN) && put_batches(store, batches, count) &&
         store_run(store, STMT_COMMIT)) {
+        if (count > 0 && batches[count - 1].set != NULL) {
+            store_cache_votes(store);
+        }
         return store_confirm(store);
     }
     store->failed = true;

@@ -160,6 +160,7 @@ enum store_rc store_scrub(struct store *store, uint32_t rows, struct store_scrub
             break;
         case SCRUB_STATE:
             rc = scrub_state(store, &rows, &scrub);
+            store_cache_votes(store);
             break;
         case SCRUB_DISK:
             rc = scrub_disk(store, &rows, &scrub);

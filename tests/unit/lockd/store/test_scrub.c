@@ -136,6 +136,42 @@ static void a_promise_survives_a_lost_write(void **state)
     assert_int_equal(boot.hard.promised.round, 9);
 }
 
+/* The checkpoint writes more pages than SQLite's cache holds. */
+static void an_open_vote_survives_damage_after_a_large_checkpoint(void **state)
+{
+    (void)state;
+    enum { ROWS = 4000 };
+    static uint8_t data[3 * PAGE], keys[ROWS][2], value[3000];
+    static struct lease_row rows[ROWS];
+    struct store_boot boot;
+    assert_int_equal(store_boot(store, &boot), STORE_OK);
+    memset(data, 'v', sizeof(data));
+    const struct paxos_entry vote = scene_entry(boot.log_last + 1, 9, data, sizeof(data));
+    assert_int_equal(
+        store_write(store, &(struct store_batch){.entries = &vote, .entries_count = 1}, 1),
+        STORE_OK);
+    for (unsigned i = 0; i < ROWS; i++) {
+        keys[i][0] = (uint8_t)(i >> 8);
+        keys[i][1] = (uint8_t)i;
+        rows[i] = (struct lease_row){bytes_of(keys[i], 2), bytes_of(value, sizeof(value))};
+    }
+    const struct store_set set = {
+        .rows = rows, .rows_count = ROWS, .applied_slot = boot.applied_slot};
+    assert_int_equal(store_write(store, &(struct store_batch){.set = &set}, 1), STORE_OK);
+    assert_int_equal(store_settle(store), STORE_OK);
+
+    size_t size = 0;
+    const uint8_t *disk = drive_read_disk(drive, "store.db", &size);
+    const uint8_t *at = memmem(disk, size, data, PAGE / 2);
+    assert_non_null(at);
+    drive_damage(drive, "store.db", (size_t)(at - disk), "x", 1);
+    const struct store_scrub scrub = scrub_twice();
+    assert_true(scrub.found && !scrub.fatal);
+    store_close(store);
+    store = scene_open(dir);
+    assert_false(scrub_twice().found); /* The first round checks each row. */
+}
+
 /* The file grows by the checkpoint that writes the votes again. */
 static void a_page_is_lost_while_the_file_grows(void **state)
 {
@@ -188,6 +224,7 @@ int main(void)
         TEST(each_page_that_only_the_disk_lost_is_written_again),
         TEST(the_damaged_row_of_a_lost_page_is_found),
         TEST(a_promise_survives_a_lost_write),
+        TEST(an_open_vote_survives_damage_after_a_large_checkpoint),
         TEST(a_page_is_lost_while_the_file_grows),
         TEST(a_row_is_lost_on_a_full_disk),
         TEST(a_disk_that_refuses_the_page_fails_the_store),
