@@ -61,8 +61,8 @@ enum {
 };
 
 /* A kind, and two numbers whose meaning depends on it. A key is never used again after its
- * record is deleted, so a deleted row can't be mistaken for a later one. It is packed because
- * each record has one. */
+ * record is deleted, so a deleted row can't be mistaken for a later one. It is packed to save
+ * eight bytes in each record. */
 struct __attribute__((packed)) record_key {
     enum record_kind kind;
     uint64_t id;  /* Node, claim, opener, timer: the node's instance. Session, outcome: the

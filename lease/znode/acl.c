@@ -210,8 +210,7 @@ struct znode_acl *znode_acl_add(struct lease_state *l, uint64_t number, struct b
         return NULL;
     }
     struct znode_acl *acl = memory_allocate(l, sizeof *acl + list.size);
-    acl->users = 0;
-    acl->size = (uint32_t)list.size;
+    *acl = (struct znode_acl){.size = (uint32_t)list.size};
     memcpy(acl->list, list.data, list.size);
     tree_insert(&l->znodes->acls, &list, &acl->by_list, compare_list);
     l->znodes->bytes += list.size;

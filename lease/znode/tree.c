@@ -48,10 +48,15 @@ size_t znode_memory(const struct znode *node)
     return block_size(node->kind, node->name_size) + znode_inline_data(node).size;
 }
 
-void znode_free(struct lease_state *l, struct znode *node)
+static void release_inline_data(struct lease_state *l, const struct znode *node)
 {
     const struct bytes data = znode_inline_data(node);
     memory_release(l, (void *)data.data, data.size);
+}
+
+void znode_free(struct lease_state *l, struct znode *node)
+{
+    release_inline_data(l, node);
     memory_release(l, (uint8_t *)node - lifetime_size(node->kind),
                    block_size(node->kind, node->name_size));
 }
@@ -208,7 +213,7 @@ void znode_set_data(struct lease_state *l, struct znode *node, struct bytes data
         record_removed(l, find_piece(l, node, at));
     }
     if (data.size != node->size) {
-        memory_release(l, (void *)znode_inline_data(node).data, node->size);
+        release_inline_data(l, node);
         node->data =
             data.size > 0 && data.size <= ZNODE_INLINE_MAX ? memory_allocate(l, data.size) : NULL;
     }

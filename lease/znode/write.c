@@ -219,7 +219,7 @@ static enum zk_error delete_znode(struct writing *x, const struct zk_request *q)
     if (node->children_count > 0) {
         return ZK_NOT_EMPTY;
     }
-    x->acl_bytes += node->acl->size; /* The master checks it for each watch. */
+    x->acl_bytes += node->acl->size; /* The master checks this ACL for each watcher. */
     update_delete(x->l, node);
     return ZK_OK;
 }

@@ -21,8 +21,8 @@ enum {
     ZNODE_DEPTH_MAX = 256,
     ZNODE_ACL_MAX = 16 * 1024, /* Bytes of an encoded ACL. */
     ZNODE_ACL_ENTRIES_MAX = 128,
-    /* A multi's operations fail once the earlier ones have checked or set ACLs of this size in all.
-     * Otherwise a megabyte of short operations could keep all replicas busy for seconds. */
+    /* Total bytes of the ACLs that a multi checks or sets.  Its further operations fail.  Without
+     * this limit, a megabyte of short operations could keep all replicas busy for seconds. */
     ZNODE_MULTI_ACLS_MAX = 8 * 1024 * 1024,
     ZNODE_IDENTITIES_MAX = 32, /* Of a connection. */
     ZNODE_IDENTITIES_BYTES = 3 * 1024,

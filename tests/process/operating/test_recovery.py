@@ -385,7 +385,7 @@ def _():
         change_sum(ahead.folder / "store.db", "+ 1")
         ahead.start(wait=False)
         behind.start()
-        cell.master()  # Either of the two: `ahead` may fetch the state before the election.
+        cell.master()  # Either replica may win, because `ahead` can fetch the state first.
         assert "store.mended" in ahead.log()
         with cell.client() as client:
             assert client.read("node.get", name=NAME)["content"] == "49"
