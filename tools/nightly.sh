@@ -14,8 +14,8 @@
 # fails is written to DIR/failures/, with the commit and the command that repeats it.  It counts
 # until you remove that file.  The exit status is 0 if there is none.
 #
-# The script may be stopped at any time; it then loses only the current slice.  The stages hostile
-# and slow-parts measure, so nothing else should run meanwhile.
+# The script may be stopped at any time; it then loses only the current slice.  The stages hostile,
+# slow-parts and speed measure, so nothing else should run meanwhile.
 set -uo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -37,7 +37,7 @@ readonly FIRST_SEED=1000000 SLICE_SECONDS_MAX=7200
 readonly STAGES=(daemon:1 libraries:1 lite:4 full:2 asan:1 full-asan:1 group:20 group-calm:1
     group-asan:1 sweep:1 shares:1 mutants:1 models:1 fuzz:1 chaos:1 group-chaos:1 released:1
     threads:1 valgrind:1 clang:1 analyser:1 musl:1 aarch64:1 coverage:1 browser:1 alerts:1
-    hostile:1 slow-parts:1 languages:1 zookeeper:1 zookeeper-sim:1)
+    hostile:1 slow-parts:1 languages:1 zookeeper:1 zookeeper-sim:1 speed:1)
 
 usage() {
     sed -n '4,18s/^# \{0,1\}//p' "${BASH_SOURCE[0]}"
@@ -205,6 +205,7 @@ run_stage() {
                 --first $((FIRST_SEED + number * 100))
         ;;
     released) with_plain tools/dev/released.sh --tests ;;
+    speed) run tools/dev/bench-released.sh --dir "$dir" ;;
     threads) run tools/dev/analyse.sh threads ;;
     valgrind) with_plain tools/dev/analyse.sh --build "$plain" valgrind ;;
     clang)

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Compares builds in short, alternating runs of lockbench.
 
-    tests/bench/pairs.py [--pairs N] [--dir DIR] BUILD OTHER... -- LOCKBENCH-ARGUMENT...
+    tests/bench/pairs.py [OPTION]... BUILD OTHER... -- LOCKBENCH-ARGUMENT...
     tests/bench/pairs.py before after -- put --clients 256
 
 Each build gets a cell of three replicas on loopback.  A round runs the lockbench of every build
@@ -11,6 +11,8 @@ first build in the same round, because the speed of a virtual machine changes wi
 
 Prints the median of these ratios, and the range in which the true median lies with a confidence of
 90 %.  A range that includes 1 shows no difference.  Use release builds.
+
+With --judge, the exit status is 1 if a figure's whole range is worse than the tolerance allows.
 
 A replica does postponed work, such as a checkpoint, between two runs.  If the builds differ in
 how long they postpone it, give --seconds 2 after the workload.
@@ -49,6 +51,13 @@ def confidence_range(ratios: list[float]) -> tuple[float, float]:
     while sum(math.comb(count, below) for below in range(left_out + 2)) <= 0.05 * 2**count:
         left_out += 1
     return ordered[left_out], ordered[-1 - left_out]
+
+
+def is_worse(figure: str, ratios: list[float], tolerance_percent: float) -> bool:
+    low, high = confidence_range(ratios)
+    if figure == "ops_per_s":
+        return high < 1 - tolerance_percent / 100
+    return low > 1 + tolerance_percent / 100
 
 
 @contextlib.contextmanager
@@ -100,6 +109,11 @@ def measure(options: argparse.Namespace, arguments: list[str]) -> list[list[dict
     return runs
 
 
+def ratios_of(figure: str, own: list[dict[str, float]],
+              first: list[dict[str, float]]) -> list[float]:
+    return [one[figure] / other[figure] for one, other in zip(own, first)]
+
+
 def print_figure(figure: str, builds: list[pathlib.Path],
                  runs: list[list[dict[str, float]]]) -> None:
     print(FIGURES[figure])
@@ -108,7 +122,7 @@ def print_figure(figure: str, builds: list[pathlib.Path],
         if own is runs[0]:
             line += " " * 22
         else:
-            ratios = [one[figure] / first[figure] for one, first in zip(own, runs[0])]
+            ratios = ratios_of(figure, own, runs[0])
             low, high = confidence_range(ratios)
             line += f"{statistics.median(ratios):.3f} ({low:.2f} to {high:.2f})  "
         print(f"{line}{build}")
@@ -119,6 +133,11 @@ def main() -> None:
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--pairs", type=int, default=40, help="rounds (default 40)")
     parser.add_argument("--dir", help="for the cells' files, on a real disk (default $TMPDIR)")
+    parser.add_argument("--judge", action="append", default=[], choices=FIGURES, metavar="FIGURE",
+                        help="fail if another build is worse than the first in this figure; may "
+                        "be repeated: " + ", ".join(FIGURES))
+    parser.add_argument("--tolerance", type=float, default=3, metavar="PERCENT",
+                        help="for --judge (default 3)")
     parser.add_argument("builds", type=pathlib.Path, nargs="+", metavar="BUILD")
     split = sys.argv.index("--") if "--" in sys.argv else len(sys.argv)
     options, arguments = parser.parse_args(sys.argv[1:split]), sys.argv[split + 1:]
@@ -131,6 +150,15 @@ def main() -> None:
     for figure in FIGURES:
         if all(figure in one for own in runs for one in own):
             print_figure(figure, options.builds, runs)
+        elif figure in options.judge:
+            sys.exit(f"pairs.py: lockbench didn't report {figure} in every run")
+    worse = [f"pairs.py: {build} is more than {options.tolerance:g} % worse than "
+             f"{options.builds[0]}: {FIGURES[figure]}"
+             for figure in options.judge for build, own in zip(options.builds[1:], runs[1:])
+             if is_worse(figure, ratios_of(figure, own, runs[0]), options.tolerance)]
+    if worse:
+        sys.stdout.flush()
+        sys.exit("\n".join(worse))
 
 
 if __name__ == "__main__":

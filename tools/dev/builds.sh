@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck shell=bash
 #
-# builds.sh -- the builds that tools/test.sh and tools/nightly.sh test; they source it.
+# builds.sh -- the builds that tools/test.sh, tools/nightly.sh and others test; they source it.
 # The functions are exported, so that `timeout bash -c 'build DIR'` can call them.
 
 # build DIR [OPTION]... configures a folder, which may exist already, and builds everything.
@@ -24,6 +24,13 @@ export ASAN_OPTIONS=handle_sigill=1
 build_sanitized() {
     build "$1" --werror -Db_sanitize=address,undefined -Doptimization=1 \
         "-Dc_args=-g1 -Wno-format-truncation -Wno-nonnull -fsanitize-undefined-trap-on-error"
+}
+
+# build_measured DIR SOURCE builds what tests/bench/pairs.py needs, alike for every release.
+build_measured() {
+    { [ -f "$1/build.ninja" ] ||
+        meson setup "$1" "$2" --buildtype=plain -Doptimization=2 -Dtests=disabled; } &&
+        ninja -C "$1" lockd/lockd tools/lockbench
 }
 
 export -f build build_strict build_sanitized

@@ -3,12 +3,13 @@
 #
 # released.sh -- builds an old release, or runs its tests, to check what its users were promised.
 #
-#     tools/dev/released.sh [RELEASE]
+#     tools/dev/released.sh [--measured] [RELEASE]
 #     tools/dev/released.sh --tests [RELEASE [PROGRAM]...]
 #
 # The first form builds lockd and lockctl from a commit or tag of this repository, by default the
 # first release, and prints the build's folder.  Sources and build stay in
-# build-released/RELEASE/, where a later call finds them.
+# build-released/RELEASE/, where a later call finds them.  With --measured, it makes an optimized
+# build of lockd and lockbench instead.
 #
 # The second form runs the release's process tests, or only some programs such as test_lock,
 # against today's build (LOCKD_BUILD, or build/); see tools/dev/released.py.  That takes about
@@ -18,16 +19,16 @@
 set -uo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
-tests=false
-if [ "${1:-}" = --tests ]; then
-    tests=true
-    shift
-fi
+tests=false measured=false
+case ${1:-} in
+--tests) tests=true && shift ;;
+--measured) measured=true && shift ;;
+esac
 release=${1:-c09988a}
 old=$root/build-released/$release
 
 case $release in
--h | --help) sed -n '4,18s/^# \{0,1\}//p' "${BASH_SOURCE[0]}" && exit 0 ;;
+-h | --help) sed -n '4,19s/^# \{0,1\}//p' "${BASH_SOURCE[0]}" && exit 0 ;;
 -* | */*) echo "released.sh: $release is no release; see --help" >&2 && exit 64 ;;
 esac
 
@@ -51,6 +52,14 @@ if $tests; then
     # shellcheck source=tools/dev/built.sh
     . "$root/tools/dev/built.sh"
     exec python3 "$root/tools/dev/released.py" "$old/source" "$build" "${@:2}"
+fi
+
+if $measured; then
+    # shellcheck source=tools/dev/builds.sh
+    . "$root/tools/dev/builds.sh"
+    build_measured "$old/measured" "$old/source" >"$old/log" 2>&1 && echo "$old/measured" && exit
+    tail -n 20 "$old/log" >&2
+    exit 1
 fi
 
 # No optimisation: the build takes longer than the tests save.

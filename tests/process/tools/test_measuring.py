@@ -3,6 +3,7 @@
 
 import pathlib
 import re
+import runpy
 import sys
 
 from harness.cell import LOCKD, run
@@ -25,6 +26,23 @@ def _() -> None:
     ratios = re.findall(r"([\d.]+) \(([\d.]+) to ([\d.]+)\)", text)
     assert len(ratios) >= 3, text
     assert all(float(low) - 0.01 <= float(at) <= float(high) + 0.01 for at, low, high in ratios)
+
+
+@case("pairs.py fails a figure only if its whole range is beyond the tolerance", seconds=10)
+def _() -> None:
+    is_worse = runpy.run_path(str(BENCH / "pairs.py"))["is_worse"]
+    for figure, ratios, expected in (
+            ("ops_per_s", [0.9] * 5, True),
+            ("ops_per_s", [0.98] * 5, False),
+            ("ops_per_s", [1.1] * 5, False),
+            ("ops_per_s", [0.9] * 4 + [1.0], False),
+            ("ops_per_s", [0.9] * 26 + [1.0] * 14, True),
+            ("ops_per_s", [0.9] * 25 + [1.0] * 15, False),
+            ("p50_us", [1.1] * 5, True),
+            ("p50_us", [1.02] * 5, False),
+            ("p50_us", [0.9] * 5, False),
+            ("p50_us", [1.1] * 4 + [1.0], False)):
+        assert is_worse(figure, ratios, tolerance_percent=3) == expected, (figure, ratios)
 
 
 @case("timeline.py draws every thread, and each step takes time", seconds=120)
