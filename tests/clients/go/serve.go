@@ -91,6 +91,10 @@ func (s *server) execute(ctx context.Context, r *request) (result object, err er
 	case "cancel":
 		cancel, _ := s.cancels.Load(r.Of)
 		cancel.(context.CancelFunc)()
+	case "forget": // All earlier requests, so that a long run needs no more memory.
+		for _, table := range []*sync.Map{&s.objects, &s.cancels} {
+			table.Range(func(id, _ any) bool { table.Delete(id); return true })
+		}
 	case "valid":
 		return object{"valid": of.(held).ctx.Err() == nil}, nil
 	case "release":

@@ -80,6 +80,8 @@ final class Server {
           .timeout(time(r, "timeout_ms")).label(text(r, "label")));
       case "close" -> client.close();
       case "cancel" -> tasks.get(of).cancel(true);
+      // All earlier requests, so that a long run needs no more memory.
+      case "forget" -> List.of(tasks, locks, streams).forEach(Map::clear);
       case "release" -> locks.get(of).close();
       case "delete" -> client.delete(name, options(r));
       case "observe" -> {

@@ -41,6 +41,8 @@ function serve() {
       return { token: held.token, sequencer: held.sequencer };
     },
     cancel: (r) => aborts.get(r.of).abort({ code: "cancelled" }),
+    // All earlier requests, so that a long run needs no more memory.
+    forget: () => [objects, aborts].forEach((table) => table.clear()),
     valid: (r) => ({ valid: !objects.get(r.of).signal.aborted }),
     release: (r) => objects.get(r.of).held.release(),
     is_held: async (r) => ({ valid: await cell.isHeld(r.guard) }),
