@@ -4,8 +4,8 @@
 # chaos.sh -- injects faults of machines, disks and networks into cells of real processes,
 # and checks what their clients saw.  Each replica has a network namespace of its own.
 #
-#     tools/dev/chaos.sh [--workload cell|moves|transfers|languages] [--steps N | --minutes M]
-#                        [--seed S]
+#     tools/dev/chaos.sh [--workload cell|moves|transfers|languages|soak]
+#                        [--steps N | --minutes M] [--seed S]
 #
 # --help lists all options; docs/internals/testing.md describes the test.  Build first, without
 # sanitizers; LOCKD_BUILD is the build's folder (default: build).  Everything runs in
@@ -63,6 +63,24 @@
 # and write files while they hold them.  The locks keep moving between two cells.  This workload
 # injects the same faults as the workload `cell`, and lockcheck(1) checks its history.  Run
 # tools/dev/clients.sh build first.
+#
+# The workload `soak` is `languages` in a single long run, with slower clients and no replacement of
+# members.  It also needs python3-kazoo.  Before a release, run it for two hours, which takes about
+# 2 GiB of memory:
+#
+#     tools/dev/chaos.sh --workload soak --minutes 120
+#
+#   - A shell script under `lockctl lock` contends with the five languages, and two kazoo clients
+#     contend for a ZooKeeper lock.  lockcheck(1) checks their calls too.
+#   - A visitor reads metrics and the web console.  It never sees a value that no client wrote, or
+#     a file that it may not read.
+#   - Each client succeeds at least every five minutes.
+#   - No fault ends the first replica of each cell, or the first client of each language.  These
+#     replicas have no disk faults, and must be masters for part of the time.
+#   - From the second quarter of the run to the last, none of these processes grows by more than
+#     8 descriptors or 2 MiB (Go: 4 MiB; Java and Node: 8 MiB).  The cells' history of changes has
+#     only 1 MiB, so it fills up in the first quarter.  A run of less than 30 minutes prints the
+#     table of memory over time, but doesn't judge it.
 #
 # After a run of `moves` or `transfers` has passed, the test checks its own checker.  It plants a
 # violation of each rule in the recorded history, and fails unless the checker finds them all.

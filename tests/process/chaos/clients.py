@@ -29,6 +29,7 @@ class Program:
         self.enter = enter
         self.words = words
         self.identity = identity or {}
+        self.spared = False  # No fault may end its process.
         self.process: subprocess.Popen[bytes] | None = None
 
     def start(self) -> None:

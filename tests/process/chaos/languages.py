@@ -19,6 +19,7 @@ from typing import Any
 
 from chaos.clients import Clients, Program, Seat
 from chaos.one_cell import OneCell
+from harness import drivers
 from harness.drivers import Driver, Failed, Request
 from harness.programs import BUILD
 from harness.tap import Threads
@@ -31,6 +32,7 @@ FILES = ("/ls/local/d0/value", "/ls/local/d1/value")
 EXPECTED = ("unavailable", "unknown_outcome", "locked", "lock_lost", "not_held", "overloaded",
             "failed", "ended")
 GRANTS_MIN = 20  # For each language.
+REQUESTS_KEPT = 1000  # The news that a lock is lost may come after its release.
 
 
 class Contender(Program):
@@ -53,7 +55,8 @@ class Contender(Program):
             cell = self.seat.cell
             identity = cell.identity(Clients.PRINCIPAL if number % 2 else None)
             self.driver = Driver(
-                self.name, {**identity, "LOCKD_ENDPOINTS": cell.endpoints},
+                self.name,
+                {**identity, **self.clients.variables, "LOCKD_ENDPOINTS": cell.endpoints},
                 under=[*self.enter, *unprivileged(BUILD)], stderr=log, cwd=self.folder)
         self.process = self.driver.process
         self.stopping, self.thread = threading.Event(), Threads()
@@ -73,6 +76,7 @@ class Contender(Program):
     def _call(self, op: str, of: Request | None = None, **arguments: Any) -> Request | str:
         """Returns the request, or the code of its error."""
         request = self.driver.begin(op, of, **arguments)
+        self.driver.requests.pop(request.id - REQUESTS_KEPT, None)
         try:
             request.result(seconds=None)
         except Failed as error:
@@ -92,7 +96,9 @@ class Contender(Program):
                 time.sleep(0.1)
             while not self.stopping.is_set() and not self.driver.ended:
                 self._hold(self.random.choice(list(LOCKS)))
-                time.sleep(self.random.uniform(0, 0.02))
+                if self.spared and self.name in drivers.LANGUAGES:
+                    self._call("forget")
+                time.sleep(self.random.uniform(0, self.clients.rest_s))
 
     def _hold(self, name: str) -> None:
         how = LOCKS[name] or ({"shared": True} if self.random.random() < 0.2 else {})
@@ -132,6 +138,7 @@ class Contender(Program):
 class Contenders:
     def __init__(self, run: Languages, seats: list[Seat]) -> None:
         self.folder, self.seed = run.folder, run.seed
+        self.rest_s, self.variables = run.REST_S, run.VARIABLES
         self.histories: list[Any] = []
         languages = run.plan.sample(LANGUAGES, len(LANGUAGES))
         self.all = [Contender(self, *pair) for pair in zip(languages, [*seats, seats[0]])]
@@ -155,6 +162,9 @@ class Languages(OneCell):
     REPLICAS = (3,)
     KINDS = tuple(kind for kind in OneCell.KINDS if kind != "kill_server")
     STEPS = 12
+    REST_S = 0.02  # Of a client between two locks, at most.
+    MOVE_REST_S = 0.5
+    VARIABLES: dict[str, str] = {}  # For the drivers.
 
     def start(self) -> None:
         self.moves = 0
@@ -179,7 +189,7 @@ class Languages(OneCell):
     def _keep_moving(self, done: threading.Event) -> None:
         """A move may fail under the faults."""
         targets = random.Random(self.seed)
-        while not done.wait(0.5):
+        while not done.wait(self.MOVE_REST_S):
             move = self.lockctl("group", "move", "--max-wait", "10s", f"d{targets.randrange(2)}",
                                 targets.choice(self.CELLS))
             with contextlib.closing(move.stdout):

@@ -57,6 +57,7 @@ class Machine(Replica):
         self.site.machines.append(self)
         self.busy = False  # A fault lasts that excludes others; the supervisor waits.
         self.paused = False
+        self.spared = False  # No fault may end its process, and its disk has no faults.
         self.failing = False  # A fault of its disk lasts.
         self.excused = False  # This process has run on a failing disk.
         self.restart_at: float | None = None
@@ -71,7 +72,9 @@ class Machine(Replica):
     def start(self, wait: bool = True, under: Sequence[str] = (), **options: Any) -> None:
         self.paused, self.excused, self.restart_at = False, self.failing, None
         self.site.network.listen(self.name, True)
-        super().start(wait, (*under, "env", *self.disk.environment(SHIM)), **options)
+        # Without power cuts, the undo log would grow by gigabytes an hour.
+        shim = () if self.spared else self.disk.environment(SHIM)
+        super().start(wait, (*under, "env", *shim), **options)
 
     def kill(self) -> None:
         super().kill()

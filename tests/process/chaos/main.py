@@ -11,6 +11,7 @@ from __future__ import annotations
 import argparse
 import collections
 import contextlib
+import math
 import pathlib
 import signal
 import sys
@@ -27,10 +28,12 @@ from chaos.moves import Moves
 from chaos.net import must
 from chaos.one_cell import CONTROLS, OneCell
 from chaos.run import STEP_S
+from chaos.soak import Soak
 from chaos.transfers import Transfers
 from harness.tap import complain
 
-WORKLOADS = {"cell": OneCell, "moves": Moves, "transfers": Transfers, "languages": Languages}
+WORKLOADS = {"cell": OneCell, "moves": Moves, "transfers": Transfers, "languages": Languages,
+             "soak": Soak}
 WORKLOAD_OF = {"control": "cell", "gentle": "cell", "restore": "moves", "caches": "transfers"}
 EVIDENCE = tempfile.gettempdir()
 
@@ -44,7 +47,8 @@ def arguments() -> argparse.Namespace:
     add("--workload", choices=WORKLOADS, default="cell", help="""cell (default): several faults at a
         time in one cell; moves: directories move between three cells; transfers: clients commit
         transactions between three cells; languages: clients in five languages contend for locks
-        that move between two cells""")
+        that move between two cells; soak: languages with further kinds of clients, in one long run
+        whose memory must stay flat""")
     add("--steps", "--injections", type=int, metavar="N", help="default: " + ", ".join(
         f"{workload.STEPS} for {name}" for name, workload in WORKLOADS.items()))
     add("--minutes", type=float, help="run for about this long instead")
@@ -70,6 +74,11 @@ def arguments() -> argparse.Namespace:
         parser.error(f"this workload has no fault {kind!r}; choose from: {' '.join(allowed)}")
     if any(number is not None and number <= 0 for number in (options.steps, options.minutes)):
         parser.error("--steps and --minutes must be above 0")
+    if options.workload == "soak":
+        if options.plain:
+            parser.error("--workload soak needs protected cells")
+        if options.minutes:  # All in one run.
+            options.steps, options.minutes = math.ceil(60 * options.minutes / STEP_S), None
     return options
 
 

@@ -58,8 +58,12 @@ def _free(among: Iterable[Machine | None]) -> list[Machine]:
     return [one for one in among if one is not None and one.alive() and not one.busy]
 
 
-def _one(run: Run) -> list[Machine]:
-    free = _free(run.replicas)
+def _mortal(among: Iterable[Machine]) -> list[Machine]:
+    return [one for one in among if not one.spared]
+
+
+def _one(run: Run, mortal: bool = False) -> list[Machine]:
+    free = _free(_mortal(run.replicas) if mortal else run.replicas)
     return free and [run.rng.choice(free)]
 
 
@@ -84,6 +88,7 @@ def _occupy(victims: list[Machine], text: str, undo: Callable[[Machine], None]) 
 
 
 def _kill(victims: list[Machine]) -> Fault:
+    victims = _mortal(victims)
     for replica in victims:
         replica.process.kill()  # All at the same moment.
     for replica in victims:
@@ -94,7 +99,7 @@ def _kill(victims: list[Machine]) -> Fault:
 
 @kind(4, 0.0, 8.0)
 def kill(run: Run) -> Fault:
-    return _kill(_one(run))
+    return _kill(_one(run, mortal=True))
 
 
 @kind(4, 0.0, 8.0)
@@ -155,7 +160,7 @@ def _restart(program: Program | None) -> Fault:
 
 @kind(2, 0.0, 3.0)
 def kill_client(run: Run) -> Fault:
-    return _restart(run.rng.choice(run.clients.all))
+    return _restart(run.rng.choice([one for one in run.clients.all if not one.spared]))
 
 
 @kind(2, 0.0, 3.0)
@@ -281,7 +286,7 @@ def narrow(run: Run) -> Fault:
 def _disk(run: Run, left: int | None = None, **faults: int) -> Fault:
     """`left` fills the disk up to this many bytes.  The supervisor restarts the victim whenever
     it ends."""
-    free = [replica for replica in _free(run.replicas) if not replica.failing]
+    free = [replica for replica in _free(_mortal(run.replicas)) if not replica.failing]
     if not free:
         return None
     victim = run.rng.choice(free)
@@ -326,7 +331,7 @@ def full_disk(run: Run) -> Fault:
 @kind(2, 1.0, 4.0)
 def read_only(run: Run) -> Fault:
     """Starts a replica on a read-only disk; it must end with status 1."""
-    victims = [replica for replica in _one(run) if not replica.failing]
+    victims = [replica for replica in _one(run, mortal=True) if not replica.failing]
     for victim in victims:
         victim.kill()
         victim.disk.remount("ro")
@@ -346,7 +351,7 @@ def read_only(run: Run) -> Fault:
 
 
 def _limited(run: Run, limit: str) -> Fault:
-    victims = _one(run)
+    victims = _one(run, mortal=True)
     for victim in victims:
         victim.kill()
         victim.start(wait=False, under=("prlimit", f"--{limit}"))
@@ -376,7 +381,7 @@ def little_memory(run: Run) -> Fault:
 @kind(2, 0.0, 0.0)
 def replace(run: Run) -> Fault:
     """A replica is lost for good with its disk; a new replica takes its place."""
-    if run.replacing is not None or not (victims := _one(run)):
+    if run.replacing is not None or not (victims := _one(run, mortal=True)):
         return None
     victim, cell = victims[0], victims[0].cell
     victim.kill()
