@@ -9,10 +9,9 @@ import pathlib
 import shlex
 import statistics
 import subprocess
-import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from sandbox import BUILD, PROGRAM
+from sandbox import BUILD, HERE, PROGRAM
 
 # A workload's name, a system's name, and operations per second or a latency in microseconds.
 Figure = tuple[str, str, float]
@@ -20,6 +19,14 @@ Figure = tuple[str, str, float]
 Figures = dict[str, dict[str, list[float]]]
 
 SETUP_SECONDS_MAX = 300  # For compiling, or for all that a load does outside its measured time.
+LOCKBENCH_WARMUP_MIN = 0.2  # Its first stale gets may reach a follower before their file does.
+
+
+class Failure(SystemExit):
+    """A command or a measurement has failed.  Unless it is caught, the program prints it."""
+
+    def __init__(self, reason: str) -> None:
+        super().__init__(f"{PROGRAM}: {reason}")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -71,27 +78,33 @@ HANDOFFS = Workload("Handoffs of one lock per second", "handoff", 32)
 
 
 def run(*command: object, seconds: int = 0) -> str:
-    """Returns the output of a command that measures for `seconds`.  Exits if the command fails."""
+    """Returns the output of a command that measures for `seconds`."""
     words = [str(word) for word in command]
     try:
         done = subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, text=True,
                               timeout=SETUP_SECONDS_MAX + seconds, check=False)
     except subprocess.TimeoutExpired:
-        sys.exit(f"{PROGRAM}: timed out: {shlex.join(words)}")
+        raise Failure(f"{shlex.join(words)} timed out") from None
     if done.returncode != 0:
-        sys.exit(f"{done.stderr}{PROGRAM}: exit status {done.returncode}: {shlex.join(words)}")
+        raise Failure(f"{shlex.join(words)} exited with {done.returncode}:\n{done.stderr.strip()}")
     return done.stdout
+
+
+def compile_c(name: str, folder: pathlib.Path, *libraries: str) -> pathlib.Path:
+    """Compiles NAME.c into the folder, and returns the program."""
+    run("cc", "-O2", "-I", HERE.parents[1], "-o", folder / name, HERE / f"{name}.c", *libraries)
+    return folder / name
 
 
 def lockbench(workload: Workload, seconds: int, warmup: int, *options: str) -> float:
     """Measures lockd.  Without --endpoints among the options, lockbench starts a new cell."""
     operation = workload.operation.replace("stale-get", "get --level stale").split()
     result = json.loads(run(BUILD / "tools" / "lockbench", *operation, "--clients",
-                            workload.clients, "--seconds", seconds, "--warmup", warmup, "--json",
-                            *options, seconds=seconds))
+                            workload.clients, "--seconds", seconds, "--warmup",
+                            max(warmup, LOCKBENCH_WARMUP_MIN), "--json", *options, seconds=seconds))
     if result["errors"] > 0 or result["ops"] == 0:
-        sys.exit(f"{PROGRAM}: lockbench {workload.name} completed {result['ops']} operations, "
-                 f"with the errors {result['errors_by_code']}")
+        raise Failure(f"lockbench {workload.name} completed {result['ops']} operations, "
+                      f"with the errors {result['errors_by_code']}")
     return float(result["p50_us" if workload.is_latency else "ops_per_s"])
 
 

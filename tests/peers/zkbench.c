@@ -1,18 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * zkbench.c -- a load generator for servers that speak ZooKeeper's protocol.  zkbench.py builds
- * and runs it.
+ * zkbench.c -- a load generator for servers that speak ZooKeeper's protocol.  zkbench.py and
+ * table.py build and run it.
  *
- *     zkbench HOST1,HOST2,HOST3 put|get|syncget|lock CLIENTS SECONDS
+ *     zkbench [-l] [-w SECONDS] HOST1,HOST2,HOST3 put|get|syncget|lock|handoff CLIENTS SECONDS
  *     zkbench HOST1,HOST2,HOST3 fill CLIENTS ZNODES
  *     zkbench HOST1,HOST2,HOST3 failover 1 PID
  *
- * The first form prints operations per second, and the second the number of new znodes.  The
- * last kills the process PID, and prints the milliseconds until its client holds a lock again.
+ * The first form prints operations per second, or with -l the median latency in microseconds.
+ * For a lock, that is the latency of the acquire.  -w sets the warm-up (default: 1).  The second
+ * form prints the number of new znodes.  The last kills the process PID, and prints the
+ * milliseconds until its client holds a lock again.
  *
  * Each client has its own session and one operation in progress.  The sessions are spread over
  * the servers.  They use ZooKeeper's single-threaded C library, and share one epoll loop.
  */
+#include "tests/peers/measure.h"
+
 #include <err.h>
 #include <errno.h>
 #include <signal.h>
@@ -22,7 +26,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
-#include <time.h>
+#include <unistd.h>
 #include <zookeeper/zookeeper.h>
 
 enum {
@@ -31,7 +35,7 @@ enum {
     VALUE_BYTES = 256,
     PATH_BYTES = 128,
     SESSION_TIMEOUT_MS = 12000,
-    WARM_UP_MS = 1000,
+    SEQUENCE_DIGITS = 10, /* At the end of a sequential znode's name. */
     TICK_MS = 5,
     CONNECTING_MAX = 32, /* More could overflow ZooKeeper's listen backlog. */
 };
@@ -41,21 +45,18 @@ struct client {
     int fd; /* The socket that epoll watches, or -1. */
     uint32_t events;
     double due_ms;             /* When the library wants to ping or reconnect. */
-    char home[PATH_BYTES / 2]; /* The client's own znode. */
+    char home[PATH_BYTES / 2]; /* The client's own znode, or the shared lock. */
     char lock[PATH_BYTES];     /* The child of `home` that the client has created. */
+    double begun_ms;           /* When the current operation began. */
 };
 
 static struct client clients[CLIENTS_MAX];
 static int client_count;
 static int epoll_fd;
 static char value[VALUE_BYTES];
-
-static double now_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (double)now.tv_sec * 1e3 + (double)now.tv_nsec / 1e6;
-}
+static double warm_up_ms = 1000;
+static bool prints_latency;
+static struct latencies latencies;
 
 static void require(int rc, const char *operation)
 {
@@ -220,7 +221,15 @@ static void begin_next(struct client *c)
 {
     if (begun < begun_max) {
         begun++;
+        c->begun_ms = prints_latency ? now_ms() : 0;
         begin(c);
+    }
+}
+
+static void record_latency(const struct client *c)
+{
+    if (prints_latency) {
+        latencies_add(&latencies, now_ms() - c->begun_ms);
     }
 }
 
@@ -234,6 +243,7 @@ static void finish(int rc, const void *context)
 static void put_done(int rc, const struct Stat *stat, const void *context)
 {
     (void)stat;
+    record_latency(context);
     finish(rc, context);
 }
 
@@ -246,6 +256,7 @@ static void get_done(int rc, const char *data, int bytes, const struct Stat *sta
                      const void *context)
 {
     (void)data, (void)stat;
+    record_latency(context);
     finish(rc == ZOK && bytes != VALUE_BYTES ? ZDATAINCONSISTENCY : rc, context);
 }
 
@@ -267,14 +278,58 @@ static void sync_and_get(struct client *c)
     get(c);
 }
 
+static void list_contenders(struct client *c);
+
+static void predecessor_changed(zhandle_t *handle, int type, int state, const char *path,
+                                void *context)
+{
+    (void)handle, (void)state, (void)path;
+    if (type == ZOO_DELETED_EVENT) {
+        list_contenders(context);
+    }
+}
+
+static void predecessor_read(int rc, const char *data, int bytes, const struct Stat *stat,
+                             const void *context)
+{
+    (void)data, (void)bytes, (void)stat;
+    if (rc == ZNONODE) {
+        list_contenders((struct client *)context);
+    } else {
+        require(rc, "watch");
+    }
+}
+
+static bool precedes(const char *a, const char *b)
+{
+    return strcmp(a + strlen(a) - SEQUENCE_DIGITS, b + strlen(b) - SEQUENCE_DIGITS) < 0;
+}
+
 static void lock_listed(int rc, const struct String_vector *children, const void *context)
 {
-    const struct client *c = context;
+    struct client *c = (struct client *)context;
     require(rc, "getChildren");
-    if (children->count != 1) {
-        errx(1, "%s has %d contenders instead of one", c->home, children->count);
+    const char *predecessor = NULL;
+    for (int i = 0; i < children->count; i++) {
+        const char *child = children->data[i];
+        if (precedes(child, c->lock) && (predecessor == NULL || precedes(predecessor, child))) {
+            predecessor = child;
+        }
     }
-    require(zoo_adelete(c->handle, c->lock, -1, finish, c), "delete");
+    if (predecessor == NULL) {
+        record_latency(c);
+        require(zoo_adelete(c->handle, c->lock, -1, finish, c), "delete");
+        return;
+    }
+    char path[PATH_BYTES];
+    snprintf(path, sizeof path, "%s/%s", c->home, predecessor);
+    require(zoo_awget(c->handle, path, predecessor_changed, c, predecessor_read, c), "watch");
+}
+
+static void list_contenders(struct client *c)
+{
+    require(zoo_aget_children(c->handle, c->home, /* watch= */ 0, lock_listed, c),
+            "getChildren");
 }
 
 static void lock_created(int rc, const char *name, const void *context)
@@ -282,11 +337,10 @@ static void lock_created(int rc, const char *name, const void *context)
     struct client *c = (struct client *)context;
     require(rc, "create");
     snprintf(c->lock, sizeof c->lock, "%s", name);
-    require(zoo_aget_children(c->handle, c->home, /* watch= */ 0, lock_listed, c),
-            "getChildren");
+    list_contenders(c);
 }
 
-/* ZooKeeper's recipe on the client's own lock: create, list, and delete. */
+/* ZooKeeper's recipe: create, list, wait for the predecessor if there is one, and delete. */
 static void lock(struct client *c)
 {
     char prefix[PATH_BYTES];
@@ -329,20 +383,21 @@ static double finish_loops(void)
     return (double)finished;
 }
 
-static double measure_rate(void (*operation)(struct client *c), long seconds)
+static double measure_loops(void (*operation)(struct client *c), long seconds)
 {
     for (int i = 0; i < client_count; i++) {
         ensure(&clients[i], clients[i].home);
     }
     start_loops(operation, INT64_MAX);
-    loop_for(WARM_UP_MS);
+    loop_for(warm_up_ms);
+    latencies.count = 0;
     const long before = finished;
     const double start_ms = now_ms();
     loop_for((double)seconds * 1e3);
     const double rate = (double)(finished - before) * 1e3 / (now_ms() - start_ms);
     begun_max = begun;
     finish_loops();
-    return rate;
+    return prints_latency ? latencies_median_us(&latencies) : rate;
 }
 
 /* --------------------------------------------------------------- failover */
@@ -376,7 +431,7 @@ static void acquire(const struct client *c)
 
 static double measure_failover(const struct client *c, pid_t master)
 {
-    for (const double end = now_ms() + WARM_UP_MS; now_ms() < end;) {
+    for (const double end = now_ms() + warm_up_ms; now_ms() < end;) {
         acquire(c);
         require(await(zoo_adelete(c->handle, "/bench/failover", -1, on_void, c)), "delete");
     }
@@ -390,16 +445,6 @@ static double measure_failover(const struct client *c, pid_t master)
 
 /* ------------------------------------------------------------------- main */
 
-static long number(const char *text, long max)
-{
-    char *end = NULL;
-    const long result = strtol(text, &end, 10);
-    if (*end != '\0' || result < 1 || result > max) {
-        errx(64, "%s isn't a number from 1 to %ld", text, max);
-    }
-    return result;
-}
-
 static double run(const char *workload, long amount)
 {
     static const struct {
@@ -409,8 +454,14 @@ static double run(const char *workload, long amount)
 
     for (size_t i = 0; i < sizeof rates / sizeof *rates; i++) {
         if (strcmp(workload, rates[i].name) == 0) {
-            return measure_rate(rates[i].operation, amount);
+            return measure_loops(rates[i].operation, amount);
         }
+    }
+    if (strcmp(workload, "handoff") == 0) {
+        for (int i = 0; i < client_count; i++) {
+            snprintf(clients[i].home, sizeof clients[i].home, "/bench/handoff");
+        }
+        return measure_loops(lock, amount);
     }
     if (strcmp(workload, "fill") == 0) {
         start_loops(fill, amount);
@@ -419,23 +470,34 @@ static double run(const char *workload, long amount)
     if (strcmp(workload, "failover") == 0) {
         return measure_failover(&clients[0], (pid_t)amount);
     }
-    errx(64, "unknown workload %s; use put, get, syncget, lock, fill or failover", workload);
+    errx(64, "unknown workload %s; use put, get, syncget, lock, handoff, fill or failover",
+         workload);
 }
 
 int main(int argc, char **argv)
 {
-    if (argc != 5) {
-        errx(64, "usage: zkbench HOST1,HOST2,HOST3 WORKLOAD CLIENTS SECONDS|ZNODES|PID");
+    for (int option; (option = getopt(argc, argv, "lw:")) != -1;) {
+        if (option == 'l') {
+            prints_latency = true;
+        } else if (option == 'w') {
+            warm_up_ms = (double)number(optarg, 0, SECONDS_MAX) * 1e3;
+        } else {
+            return 64;
+        }
     }
+    if (argc - optind != 4) {
+        errx(64, "usage: zkbench [-l] [-w SECONDS] HOST1,HOST2,HOST3 WORKLOAD CLIENTS AMOUNT");
+    }
+    char **words = argv + optind;
     char *hosts[SERVERS];
     for (int i = 0; i < SERVERS; i++) {
-        hosts[i] = strsep(&argv[1], ",");
+        hosts[i] = strsep(&words[0], ",");
         if (hosts[i] == NULL) {
             errx(64, "name %d servers, with commas between them", SERVERS);
         }
     }
-    const int count = (int)number(argv[3], CLIENTS_MAX);
-    const long amount = number(argv[4], INT32_MAX);
+    const int count = (int)number(words[2], 1, CLIENTS_MAX);
+    const long amount = number(words[3], 1, INT32_MAX);
 
     signal(SIGPIPE, SIG_IGN);
     memset(value, 'x', sizeof value);
@@ -445,7 +507,7 @@ int main(int argc, char **argv)
     }
     open_clients(count, hosts);
     ensure(&clients[0], "/bench");
-    printf("%.1f\n", run(argv[2], amount));
+    printf("%.1f\n", run(words[1], amount));
     for (int i = 0; i < client_count; i++) {
         zookeeper_close(clients[i].handle);
     }

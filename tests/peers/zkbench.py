@@ -7,8 +7,8 @@
 
 Prints a Markdown table of medians.  Each ratio is the median of the ratios within a round, because
 the speed of a virtual machine changes within seconds.  The exit status is 1 if lockd misses a
-target.  Both systems have their default settings, and sync each write to a folder in TMPDIR, which
-must be on a disk.  Nothing else should run meanwhile.
+target.  Both systems have their default settings, and sync each write to a folder in TMPDIR
+(default: /var/tmp), which must be on a disk.  Nothing else should run meanwhile.
 
 LOCKD_BUILD is the build's folder (default: build).  Needs root, and the packages of Debian
 libzookeeper-java, libzookeeper-st-dev and default-jre-headless.
@@ -22,16 +22,13 @@ import re
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-JUDGES = HERE.parent / "zookeeper" / "judges"
-BUILD = pathlib.Path(os.environ.get("LOCKD_BUILD", HERE.parents[1] / "build")).resolve()
-sys.path.insert(0, str(JUDGES))
 sys.dont_write_bytecode = True
 
-from ensemble import Ensemble  # noqa: E402
+import sandbox
+import servers
+from measuring import compile_c
 
 ZNODES = 100000
 JIT_SECONDS = 4  # Of each workload, before anything is measured.
@@ -51,8 +48,8 @@ RATES = ("put", "get", "syncget", "lock")
 @contextlib.contextmanager
 def both_systems(folder):
     """Yields new ensembles of lockd and of ZooKeeper."""
-    with Ensemble(JUDGES / "server-lockd.sh", folder / "lockd", 3, 2181) as lockd, \
-            Ensemble(JUDGES / "server-zookeeper.sh", folder / "zookeeper", 3, 2281) as zookeeper:
+    with servers.ensemble("lockd", folder, 2181) as lockd, \
+            servers.ensemble("zookeeper", folder, 2281) as zookeeper:
         yield lockd, zookeeper
 
 
@@ -143,24 +140,10 @@ def parse_options():
 
 def main():
     options = parse_options()
-    if not (BUILD / "lockd" / "lockd").exists():
-        sys.exit(f"zkbench.py: {BUILD} has no lockd; run `ninja -C build`, or set LOCKD_BUILD")
-    for file in ("/usr/share/java/zookeeper.jar", "/usr/include/zookeeper", "/usr/bin/java"):
-        if not os.path.exists(file):
-            sys.exit(f"zkbench.py: {file} is missing; install the packages that --help lists")
-    if os.geteuid() != 0:
-        sys.exit("zkbench.py: its namespaces need root")
-    if "JUDGE_MEASURES" not in os.environ:
-        # The namespaces provide free ports, and end all servers with this program.
-        os.execvp("unshare", ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc",
-                              "env", "JUDGE_MEASURES=1", sys.executable, *sys.argv])
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    with tempfile.TemporaryDirectory(prefix="lockd-zkbench-") as folder:
-        os.chdir(folder)
-        os.environ.update(LOCKD_BUILD=str(BUILD), JUDGE_LOGS=folder)
-        subprocess.run(["cc", "-O2", "-Wall", "-Wextra", "-o", "zkbench", HERE / "zkbench.c",
-                        "-lzookeeper_st"], check=True)
-        return 0 if report(measure(options, pathlib.Path(folder))) else 1
+    folder = sandbox.enter(servers.ZOOKEEPER_NEEDS)
+    os.chdir(folder)
+    compile_c("zkbench", folder, "-lzookeeper_st")
+    return 0 if report(measure(options, folder)) else 1
 
 
 if __name__ == "__main__":
