@@ -11,7 +11,8 @@
 # a configured build folder, build/ unless told otherwise.
 #
 #     scripts    Python files with flake8 and shell files with shellcheck, but for those that
-#                tools/dev/analyse_older lists; the Python package and tools/conformance with mypy
+#                tools/dev/analyse_older lists; the Python package and tools/conformance with mypy;
+#                the benchmarks in tests/peers with mypy, clang-tidy, gofmt and go vet
 #     threads    the property tests, and the unit and process tests of all that starts a thread,
 #                under ThreadSanitizer; built in build-threads/, some eight minutes
 #     valgrind   the unit and store tests, the transcripts and the fuzz corpus, with the build
@@ -33,12 +34,23 @@ while [ $# -gt 0 ]; do
     case $1 in
     --build) [ $# -gt 1 ] || { echo "analyse.sh: --build needs a folder" >&2 && exit 64; } ;;&
     --build) build=$2 && shift 2 ;;
-    -h | --help) sed -n '4,23s/^# \{0,1\}//p' "${BASH_SOURCE[0]}" && exit 0 ;;
+    -h | --help) sed -n '4,24s/^# \{0,1\}//p' "${BASH_SOURCE[0]}" && exit 0 ;;
     clang-tidy | cppcheck | gcc | scripts | threads | valgrind) tools+=("$1") && shift ;;
     *) echo "analyse.sh: unknown argument $1; see --help" >&2 && exit 64 ;;
     esac
 done
 [ "${#tools[@]}" -gt 0 ] || tools=(clang-tidy cppcheck gcc scripts)
+
+# Meson doesn't build these benchmarks, and they call test code that has no types.
+peers() {
+    need_packages "${PEER_LINT_PACKAGES[@]}" || return 1
+    MYPYPATH=tests/process:tests/process/growth:tests/zookeeper/judges mypy --strict \
+        --allow-untyped-calls --python-version 3.9 --follow-imports silent --cache-dir /dev/null \
+        tests/peers/{table,part_*,chart,measuring,sandbox,servers}.py || return 1
+    clang-tidy --quiet --header-filter=tests/peers tests/peers/*.c -- -I. -Wall -Wextra || return 1
+    gofmt -d tests/peers | (! grep .) || return 1
+    GO111MODULE=off GOPATH=/usr/share/gocode go vet tests/peers/*.go
+}
 
 scripts() {
     local -a python shell typed
@@ -56,6 +68,7 @@ scripts() {
     mypy --strict --python-version 3.9 --follow-imports silent --cache-dir /dev/null \
         "${typed[@]}" || return 1
     [ "${#shell[@]}" -eq 0 ] || shellcheck -x "${shell[@]}" || return 1
+    peers || return 1
     echo "scripts: ${#python[@]} in Python and ${#shell[@]} in shell, 0 findings"
 }
 
