@@ -54,7 +54,6 @@ static void set_defaults(struct config *config)
         .io_uring = true,
         .io_threads = spare_processors(),
         .io_busy_percent = 50,
-        .poll_us = 500,
     };
 }
 
