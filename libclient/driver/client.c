@@ -108,7 +108,6 @@ static void free_memory(struct lockd_client *client)
 {
     engine_free(client->engine);
     driver_free_memory(&client->driver);
-    fork_stamp_free(client->made_here);
     free(client);
 }
 
@@ -136,9 +135,8 @@ enum lockd_rc client_new_for(const struct lockd_client_options *options, enum en
         return LOCKD_E_NO_MEMORY;
     }
     client->plain_names = o.environment;
-    client->made_here = fork_stamp_new();
-    rc = client->made_here != NULL ? make_engine(client, &o, use, notified, context)
-                                   : LOCKD_E_NO_MEMORY;
+    rc = fork_stamp_init(&client->made_here) ? make_engine(client, &o, use, notified, context)
+                                             : LOCKD_E_NO_MEMORY;
     if (rc == LOCKD_OK) {
         rc = make_driver(client, &o, &tls);
     }
@@ -170,7 +168,7 @@ void lockd_client_abandon(struct lockd_client *client)
     if (client == NULL) {
         return;
     }
-    fork_stamp_clear(client->made_here); /* In case the fork went undetected. */
+    fork_stamp_clear(&client->made_here); /* In case the fork went undetected. */
     driver_abandon(&client->driver);
     if (client->calling && pthread_equal(pthread_self(), client->thread) != 0) {
         client->freeing = true; /* end_in_child() frees it when the callback returns. */
@@ -198,7 +196,7 @@ bool client_adopt(struct lockd_client *client)
     }
     const bool renewed = driver_renew(&client->driver) == LOCKD_OK;
     if (renewed) {
-        fork_stamp_set(client->made_here);
+        fork_stamp_set(&client->made_here);
     }
     pthread_mutex_unlock(&client->mutex);
     return renewed;
@@ -477,7 +475,7 @@ enum lockd_rc client_send_raw(struct lockd_client *client, const struct wire_req
 
 int lockd_fd(const struct lockd_client *client)
 {
-    if (!fork_stamp_is_set(client->made_here)) {
+    if (!fork_stamp_is_set(&client->made_here)) {
         (void)client_adopt((struct lockd_client *)client); /* Before a loop registers it. */
     }
     return client->driver.epoll;

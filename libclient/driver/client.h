@@ -23,7 +23,7 @@
 #include <pthread.h>
 
 struct lockd_client {
-    struct fork_stamp *made_here; /* Clear in a forked child. */
+    struct fork_stamp made_here; /* Clear in a forked child. */
     bool used;                   /* client_lock() has succeeded before. */
     bool plain_names;            /* The option `environment`; constant. */
     pthread_mutex_t mutex;
@@ -44,7 +44,7 @@ struct lockd_client {
 
 static inline bool client_is_forked(const struct lockd_client *client)
 {
-    return !fork_stamp_is_set(client->made_here) && client->used;
+    return !fork_stamp_is_set(&client->made_here) && client->used;
 }
 
 /* In a forked child: takes over the copy of an unused client.  False: it was used. */
@@ -58,7 +58,7 @@ uint64_t client_caller(const struct lockd_client *client);
  * also applies what the engine requests.  False in a forked child: nothing is locked. */
 __attribute__((warn_unused_result)) static inline bool client_lock(struct lockd_client *client)
 {
-    if (!fork_stamp_is_set(client->made_here) && !client_adopt(client)) {
+    if (!fork_stamp_is_set(&client->made_here) && !client_adopt(client)) {
         return false;
     }
     pthread_mutex_lock(&client->mutex);

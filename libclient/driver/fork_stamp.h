@@ -3,11 +3,11 @@
  * fork_stamp.h -- distinguishes a forked child from the process that set a stamp.
  *
  * A stamp holds the identity of the process that set it, so a check needs no system call.  Two
- * mechanisms make the stamp differ in a child, because each of them misses some children:
+ * mechanisms change the identity in a child, because each of them misses some children:
  *
- *   - The kernel clears the stamp's page (MADV_WIPEONFORK), but not before Linux 4.14 or under
+ *   - The kernel clears the identity's page (MADV_WIPEONFORK), but not before Linux 4.14 or under
  *     qemu.
- *   - A pthread_atfork() handler changes the identity, but not after clone() or _Fork().
+ *   - A pthread_atfork() handler renews the identity, but not after clone() or _Fork().
  */
 #ifndef LIBCLIENT_DRIVER_FORK_STAMP_H
 #define LIBCLIENT_DRIVER_FORK_STAMP_H
@@ -17,16 +17,13 @@
 #include <stdint.h>
 
 struct fork_stamp {
-    uint64_t process; /* 0: not set. */
+    uint64_t process;
 };
 
-extern _Atomic uint64_t fork_stamp_process; /* Only for fork_stamp_is_set(). */
+extern _Atomic uint64_t *_Atomic fork_stamp_process; /* Only for fork_stamp_is_set(). */
 
-/* Returns a new stamp that is already set, or NULL if out of memory. */
-struct fork_stamp *fork_stamp_new(void);
-
-/* Takes NULL. */
-void fork_stamp_free(struct fork_stamp *stamp);
+/* Sets a new stamp.  False: out of memory. */
+bool fork_stamp_init(struct fork_stamp *ret_stamp);
 
 void fork_stamp_set(struct fork_stamp *stamp);
 void fork_stamp_clear(struct fork_stamp *stamp);
@@ -34,7 +31,7 @@ void fork_stamp_clear(struct fork_stamp *stamp);
 /* Whether this process has set the stamp. */
 static inline bool fork_stamp_is_set(const struct fork_stamp *stamp)
 {
-    return stamp->process == atomic_load_explicit(&fork_stamp_process, memory_order_relaxed);
+    return stamp->process == atomic_load_explicit(fork_stamp_process, memory_order_relaxed);
 }
 
 #endif

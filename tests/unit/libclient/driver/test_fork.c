@@ -481,13 +481,15 @@ static void test_fork_with_a_thread_inside(void **state)
 static void test_child_of_clone(void **state)
 {
     (void)state;
-    struct fork_stamp *stamp = fork_stamp_new();
+    struct fork_stamp stamp, own;
+    assert_true(fork_stamp_init(&stamp));
     const pid_t child = (pid_t)syscall(SYS_clone, (long)SIGCHLD, 0L, 0L, 0L, 0L);
     if (child == 0) {
-        syscall(SYS_exit_group, fork_stamp_is_set(stamp) ? 1L : 0L);
+        const bool right = !fork_stamp_is_set(&stamp) && fork_stamp_init(&own) &&
+                           fork_stamp_is_set(&own) && !fork_stamp_is_set(&stamp);
+        syscall(SYS_exit_group, right ? 0L : 1L);
     }
     assert_child_succeeds(child);
-    fork_stamp_free(stamp);
 }
 
 /* This is what the text of LOCKD_E_FORKED advises. */

@@ -46,12 +46,12 @@ static bool is_clear(struct fork_stamp *stamp)
 static void test_stamp_is_clear_in_a_child(void **state)
 {
     (void)state;
-    struct fork_stamp *stamp = fork_stamp_new();
-    assert_true(holds_in_child(is_clear, stamp));
-    assert_true(fork_stamp_is_set(stamp));
-    fork_stamp_clear(stamp);
-    assert_false(fork_stamp_is_set(stamp));
-    fork_stamp_free(stamp);
+    struct fork_stamp stamp;
+    assert_true(fork_stamp_init(&stamp));
+    assert_true(holds_in_child(is_clear, &stamp));
+    assert_true(fork_stamp_is_set(&stamp));
+    fork_stamp_clear(&stamp);
+    assert_false(fork_stamp_is_set(&stamp));
 }
 
 static bool set_and_fork(struct fork_stamp *stamp)
@@ -63,9 +63,9 @@ static bool set_and_fork(struct fork_stamp *stamp)
 static void test_child_sets_the_stamp_for_itself(void **state)
 {
     (void)state;
-    struct fork_stamp *stamp = fork_stamp_new();
-    assert_true(holds_in_child(set_and_fork, stamp));
-    fork_stamp_free(stamp);
+    struct fork_stamp stamp;
+    assert_true(fork_stamp_init(&stamp));
+    assert_true(holds_in_child(set_and_fork, &stamp));
 }
 
 static struct fork_stamp *set_by_handler;
@@ -81,9 +81,10 @@ static void set_in_child(void)
 static void test_earlier_handler_sets_a_stamp(void **state)
 {
     (void)state;
-    set_by_handler = fork_stamp_new();
+    struct fork_stamp stamp;
+    assert_true(fork_stamp_init(&stamp));
+    set_by_handler = &stamp;
     assert_true(holds_in_child(is_set, set_by_handler));
-    fork_stamp_free(set_by_handler);
     set_by_handler = NULL;
 }
 
