@@ -149,50 +149,45 @@ static void on_line(struct engine *e, uint64_t now_ms, const char *line, const c
     wire_memory_reset(&e->memory);
 }
 
-/* Processes the complete lines, until one of them ends the connection.  Returns the number
- * of bytes consumed. */
-static size_t on_lines(struct engine *e, uint64_t now_ms)
+/* Adds bytes to the unfinished line.  False: the link has ended. */
+static bool keep(struct engine *e, uint64_t now_ms, const char *from, const char *to)
+{
+    struct wire_buffer *in = &e->link.in;
+    wire_append(in, from, (size_t)(to - from));
+    if (in->failed) {
+        link_leave(e, now_ms, "out of memory");
+        return false;
+    }
+    return true;
+}
+
+/* Processes the complete lines, until one of them ends the connection. */
+static void on_bytes(struct engine *e, uint64_t now_ms, const char *at, const char *end)
 {
     struct link *l = &e->link;
     const uint64_t number = l->number;
-    size_t consumed = 0;
-    while (l->number == number && link_connected(l)) {
-        const char *line = l->in.data + consumed;
-        const char *newline =
-            memchr(l->in.data + l->in_scanned, '\n', l->in.size - l->in_scanned);
+    while (at < end && l->number == number && link_connected(l)) {
+        const char *newline = memchr(at, '\n', (size_t)(end - at));
         if (newline == NULL) {
-            l->in_scanned = l->in.size;
-            break;
+            if (keep(e, now_ms, at, end) && l->in.size > WIRE_LINE_MAX) {
+                link_leave(e, now_ms, "it sent an unterminated line");
+            }
+            return;
         }
-        consumed = l->in_scanned = (size_t)(newline - l->in.data) + 1;
-        on_line(e, now_ms, line, newline);
+        if (l->in.size == 0) {
+            on_line(e, now_ms, at, newline);
+        } else if (keep(e, now_ms, at, newline)) {
+            on_line(e, now_ms, l->in.data, l->in.data + l->in.size);
+            l->in.size = 0;
+        }
+        at = newline + 1;
     }
-    return consumed;
 }
 
 void input_received(struct engine *e, uint64_t now_ms, const void *data, size_t size)
 {
-    struct link *l = &e->link;
-    if (size == 0) {
-        return;
-    }
-    l->received_ms = now_ms;
-    l->in_scanned = l->in.size;
-    wire_append(&l->in, data, size);
-    if (l->in.failed) {
-        link_leave(e, now_ms, "out of memory");
-        return;
-    }
-    const uint64_t number = l->number;
-    const size_t consumed = on_lines(e, now_ms);
-    if (l->number != number || !link_connected(l)) {
-        l->in.size = 0;
-        return;
-    }
-    assert(consumed <= l->in.size);
-    memmove(l->in.data, l->in.data + consumed, l->in.size - consumed);
-    l->in.size -= consumed;
-    if (l->in.size > WIRE_LINE_MAX) {
-        link_leave(e, now_ms, "it sent an unterminated line");
+    if (size > 0) {
+        e->link.received_ms = now_ms;
+        on_bytes(e, now_ms, data, (const char *)data + size);
     }
 }

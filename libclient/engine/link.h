@@ -63,8 +63,7 @@ struct link {
     struct wire_buffer out;
     size_t out_sent;     /* Bytes of `out` that the socket has taken. */
     uint64_t out_before; /* Bytes sent on this connection and already removed from `out`. */
-    struct wire_buffer in;
-    size_t in_scanned; /* Bytes of `in` that hold no newline. */
+    struct wire_buffer in; /* The beginning of a line whose end hasn't arrived. */
 };
 
 bool link_init(struct engine *e);
