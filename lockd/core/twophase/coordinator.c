@@ -41,7 +41,7 @@ static bool has_id(const struct hash_link *link, const void *id)
     return twophase_id_equal(txn_of(link)->id, *(const struct twophase_id *)id);
 }
 
-static struct coordinated_txn *find_txn(const struct service *s, struct twophase_id id)
+struct coordinated_txn *coordinator_find(const struct service *s, struct twophase_id id)
 {
     return txn_of(hash_table_find(&s->twophase->by_id, table_hash_pair(s, id.epoch, id.number),
                                   has_id, &id));
@@ -76,6 +76,9 @@ static void free_messages(struct service *s, struct coordinated_txn *txn)
 
 void coordinator_remove(struct service *s, struct coordinated_txn *txn)
 {
+    if (txn->phase == TWOPHASE_WAITING) {
+        turns_remove(s, txn);
+    }
     free_messages(s, txn);
     table_remove(s, &s->twophase->by_id, &txn->by_id, hash_txn);
     list_remove(&txn->link);
@@ -240,9 +243,9 @@ bool twophase_started(struct service *s, const struct pending *requester,
         return is_open;
     }
     struct coordinated_txn *txn =
-        find_txn(s, (struct twophase_id){.coordinator = s->cell_id,
-                                         .epoch = s->epoch,
-                                         .number = command->twophase.number});
+        coordinator_find(s, (struct twophase_id){.coordinator = s->cell_id,
+                                                 .epoch = s->epoch,
+                                                 .number = command->twophase.number});
     if (txn != NULL && !is_new) {
         release_voters(s, txn, /* participants= */ 0,
                        /* is_final= */ result->rc != LEASE_PAUSED);
@@ -252,7 +255,7 @@ bool twophase_started(struct service *s, const struct pending *requester,
     if (!is_open || !lease_reservation_next(s->state, result->reservation - 1, &r)) {
         return false;
     }
-    txn = find_txn(s, r.id);
+    txn = coordinator_find(s, r.id);
     txn = txn != NULL ? txn : abort_orphan(s, &r);
     set_requester(s, txn, requester);
     if (txn->phase == TWOPHASE_STARTING) {
@@ -311,7 +314,7 @@ void coordinator_receive(struct service *s, const struct twophase_message *m)
          * answer. */
         return;
     }
-    struct coordinated_txn *txn = find_txn(s, m->id);
+    struct coordinated_txn *txn = coordinator_find(s, m->id);
     struct voter *voter = NULL;
     for (uint32_t i = 1; txn != NULL && i < txn->count; i++) {
         voter = txn->voters[i].cell == m->from ? &txn->voters[i] : voter;
@@ -358,7 +361,7 @@ static void answer_client(struct service *s, const struct coordinated_txn *txn,
 void coordinator_decided(struct service *s, const struct lease_at *at,
                          const struct twophase_message *m, const struct lease_result *result)
 {
-    struct coordinated_txn *txn = find_txn(s, m->id);
+    struct coordinated_txn *txn = coordinator_find(s, m->id);
     if (txn == NULL || txn->phase != TWOPHASE_DECIDING) {
         return;
     }
@@ -425,7 +428,8 @@ static void tick_txn(struct service *s, struct coordinated_txn *txn)
 {
     const uint64_t age_ms = s->now_ms - txn->since_ms;
     try_to_decide(s, txn);
-    if (txn->phase == TWOPHASE_DECIDING || age_ms < TWOPHASE_TICK_MS) {
+    if (txn->phase == TWOPHASE_WAITING || txn->phase == TWOPHASE_DECIDING ||
+        age_ms < TWOPHASE_TICK_MS) {
         return;
     }
     /* The client may have to wait long, because a participant is down or is invalidating its

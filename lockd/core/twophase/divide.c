@@ -9,8 +9,8 @@
  * may be a retry whose outcome is already stored.
  *
  * PREPARE is sent when START is queued, so that all cells log their reservations at the same time.
- * If START waits for caches or will conflict, PREPARE follows when START is applied.  If all names
- * are in this cell, START executes the transaction at once.
+ * If START waits for its turn or for caches, or will conflict, PREPARE follows when START is
+ * applied.  If all names are in this cell, START executes the transaction at once.
  */
 #include "lockd/core/twophase/internal.h"
 
@@ -175,33 +175,39 @@ static uint64_t find_silent(struct service *s, const struct coordinated_txn *coo
     return silent;
 }
 
-/* Queues the command that starts two-phase commit by preparing the coordinator's own operations.
- * The transaction is refused if any cell's operations are too large, if a participant doesn't
- * answer, if a backup holds the cell, or if a conflicting request has priority.  In those cases the
- * command just logs the refusal. */
-static void queue_start(struct service *s, const struct service_request *request,
-                        const struct lease_command *txn, struct lease_command *command,
-                        struct coordinated_txn *coordinated)
+enum queued divide_start(struct service *s, const struct service_request *request,
+                         struct lease_command *start, struct coordinated_txn *coordinated)
 {
-    coordinated->rank = precedence_rank(s, precedence_key(s, request->client, command));
-    command->twophase.silent_cell = find_silent(s, coordinated);
-    if (command->txn_body.size > TWOPHASE_SHARE_MAX ||
-        !encode_prepares(s, request, txn, coordinated)) {
-        command->twophase.refusal = LEASE_TOO_LARGE;
-    } else if (command->twophase.silent_cell != 0 || hold_pauses_transactions(s) ||
-               !precedence_admits_command(s, coordinated->rank, command)) {
-        command->twophase.refusal = LEASE_PAUSED;
+    start->twophase.silent_cell = find_silent(s, coordinated);
+    if (start->twophase.refusal == LEASE_OK &&
+        (start->twophase.silent_cell != 0 || hold_pauses_transactions(s) ||
+         !precedence_admits_command(s, coordinated->rank, start))) {
+        start->twophase.refusal = LEASE_PAUSED;
     }
-    if (command->twophase.refusal != LEASE_OK) {
-        command->txn_body = lease_empty_txn_body();
+    if (start->twophase.refusal != LEASE_OK) {
+        start->txn_body = lease_empty_txn_body();
     }
-    const enum queued queued = commands_queue(s, request, command);
-    if (queued == QUEUE_REFUSED || command->twophase.refusal != LEASE_OK) {
+    const enum queued queued = commands_queue(s, request, start);
+    if (queued == QUEUE_REFUSED || start->twophase.refusal != LEASE_OK) {
         coordinator_remove(s, coordinated);
-    } else if (queued == QUEUE_JOINED && lease_reserved_against(s->state, command) == 0) {
-        /* Send PREPARE now, so that all cells prepare in parallel.  This is skipped if the
-         * coordinator's own command is held back or will meet a conflict; PREPARE is then sent only
-         * after that command has succeeded. */
+        return QUEUE_REFUSED;
+    }
+    return queued;
+}
+
+static void start_or_wait(struct service *s, const struct service_request *request,
+                          const struct lease_command *txn, struct lease_command *start,
+                          struct coordinated_txn *coordinated)
+{
+    coordinated->rank = precedence_rank(s, precedence_key(s, request->client, start));
+    if (start->txn_body.size > TWOPHASE_SHARE_MAX ||
+        !encode_prepares(s, request, txn, coordinated)) {
+        start->twophase.refusal = LEASE_TOO_LARGE;
+    } else if (turns_take(s, request, txn, start, coordinated)) {
+        return;
+    }
+    if (divide_start(s, request, start, coordinated) == QUEUE_JOINED &&
+        lease_reserved_against(s->state, start) == 0) {
         coordinator_prepare(s, coordinated);
     }
 }
@@ -219,6 +225,8 @@ static void divide(struct service *s, const struct service_request *request,
     const struct twophase_id id = {
         .coordinator = s->cell_id, .epoch = s->epoch, .number = ++s->twophase->numbers};
     struct coordinated_txn *coordinated = coordinator_add(s, id, d.count);
+    coordinated->session = txn->session;
+    coordinated->request = txn->request;
     coordinated->layout = layout;
     for (uint32_t i = 0; i < d.count; i++) {
         coordinated->voters[i].cell = d.cells[i];
@@ -231,7 +239,7 @@ static void divide(struct service *s, const struct service_request *request,
     command->twophase.number = id.number;
     command->outline = owned_bytes(coordinated->outline);
     command->txn_body = share_for(s, txn, &layout, 0, &room);
-    queue_start(s, request, txn, command, coordinated);
+    start_or_wait(s, request, txn, command, coordinated);
     owned_free(s, &room);
 }
 

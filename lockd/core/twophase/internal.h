@@ -5,6 +5,7 @@
  *
  *     twophase.c      dispatches messages, applied commands and ticks to the files below
  *     divide.c        coordinator: divides a client's transaction among the cells, and starts it
+ *     turns.c         coordinator: delays the start until a conflicting transaction is decided
  *     coordinator.c   coordinator: collects the votes, decides, and answers the client
  *     decisions.c     coordinator: repeats COMMIT until all participants have applied it
  *     participant.c   participant: logs PREPARE, sends the vote, and asks for overdue decisions
@@ -17,6 +18,7 @@
 #define LOCKD_CORE_TWOPHASE_INTERNAL_H
 
 #include "lease/twophase/share.h"
+#include "lockd/core/commands.h"
 #include "lockd/core/twophase/twophase.h"
 #include "paxos/base/list.h"
 
@@ -38,6 +40,8 @@ enum {
     /* The size of the master's table of refusal counters.  Each counter records how many times in a
      * row one client request was refused because of conflicts. */
     TWOPHASE_REFUSAL_COUNTERS = 1024,
+    /* Entries in the table of the names' last users; see struct name_user. */
+    TWOPHASE_USERS = 1024,
     /* The size of the buffer for the text that explains why another cell can't be reached. */
     TWOPHASE_WHY_MAX = 512,
 };
@@ -60,8 +64,10 @@ struct voter {
 };
 
 enum twophase_phase {
+    /* The transaction waits for its turn.  Nothing is queued or sent yet. */
+    TWOPHASE_WAITING = 1,
     /* The command that prepares the coordinator's own operations is queued, but not yet applied. */
-    TWOPHASE_STARTING = 1,
+    TWOPHASE_STARTING,
     /* The coordinator has prepared its own operations, and waits for the participants' votes. */
     TWOPHASE_VOTING,
     /* The command that logs the commit or abort decision is queued, but not yet applied. */
@@ -82,6 +88,18 @@ struct abort_reason {
     uint64_t cell; /* With LEASE_PAUSE_SILENT: the cell that doesn't answer. */
 };
 
+/* What a transaction needs only in the phase TWOPHASE_WAITING. */
+struct turn {
+    struct list link;          /* In the list twophase.waiting. */
+    uint64_t predecessor;      /* The number of the transaction that it waits for. */
+    struct owned_buffer start; /* The encoded START command. */
+};
+
+/* The last transaction that this master has accepted for the path with this hash. */
+struct name_user {
+    uint64_t name_hash, number;
+};
+
 /* A cross-cell transaction that this master coordinates. */
 struct coordinated_txn {
     struct hash_link by_id;
@@ -92,12 +110,14 @@ struct coordinated_txn {
     struct twophase_rank rank;
     /* The client request that awaits the outcome.  Its `op` is 0 if no client is waiting. */
     struct pending requester;
+    uint64_t session, request; /* They identify a retry.  0: the request has no session. */
     bool prepared; /* PREPARE has been sent to the participants. */
     /* All conditions of the transaction hold.  Valid from the phase TWOPHASE_DECIDING on. */
     bool succeeded;
     /* When the transaction's current wait began.  Set at its creation, and again when PREPARE and
      * COMMIT are first sent.  Retransmissions and the timeout for votes count from this time. */
     uint64_t since_ms;
+    struct turn turn;
     struct twophase_layout layout;
     struct owned_buffer outline;
     uint32_t count;
@@ -146,6 +166,9 @@ struct twophase {
     uint64_t numbers; /* The number of the last transaction that was started here. */
     struct hash_table by_id;
     struct list all;
+    struct list waiting; /* Oldest first. */
+    uint32_t waiting_count;
+    struct name_user users[TWOPHASE_USERS];
     /* The record numbers of the commit decisions that the next FORGET command will delete.  All
      * participants have applied these decisions. */
     uint64_t forgotten[TWOPHASE_FORGET_MAX];
@@ -217,10 +240,32 @@ enum service_outcome twophase_shortage(const struct service *s,
 enum lease_pause twophase_pause_of(const struct service *s,
                                    const struct lease_placement *placement);
 
+/* ----------------------------------------------------------------- divide.c */
+
+/* Queues START, which prepares the coordinator's own share.  If a participant doesn't answer, a
+ * backup holds the cell, or a conflicting request has priority, START only logs a refusal.
+ * Returns QUEUE_REFUSED after any refusal, and has then freed `coordinated`. */
+enum queued divide_start(struct service *s, const struct service_request *request,
+                         struct lease_command *start, struct coordinated_txn *coordinated);
+
+/* ------------------------------------------------------------------ turns.c */
+
+/* Returns true if the client's transaction `txn` waits for its turn.  This module then copies
+ * `start`, and calls divide_start() later. */
+bool turns_take(struct service *s, const struct service_request *request,
+                const struct lease_command *txn, const struct lease_command *start,
+                struct coordinated_txn *coordinated);
+void turns_remove(struct service *s, struct coordinated_txn *txn);
+
+/* Starts the transactions whose turn has come, or that have waited for a whole tick. */
+void turns_start_due(struct service *s);
+uint64_t turns_wake_ms(const struct service *s);
+
 /* ------------------------------------------------------------ coordinator.c */
 
 struct coordinated_txn *coordinator_add(struct service *s, struct twophase_id id,
                                         uint32_t voters);
+struct coordinated_txn *coordinator_find(const struct service *s, struct twophase_id id);
 void coordinator_remove(struct service *s, struct coordinated_txn *txn);
 
 /* Sends PREPARE to each participant that hasn't voted yet. */

@@ -14,6 +14,7 @@
 #include "lockd/core/reads.h"
 #include "lockd/core/txn.h"
 
+#include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
 /* ------------------------------------------------------------------- memory */
@@ -291,11 +292,12 @@ void twophase_tick(struct service *s)
         participant_tick(s);
         coordinator_tick(s);
     }
+    turns_start_due(s);
 }
 
 uint64_t twophase_wake_ms(const struct service *s)
 {
-    const uint64_t at_ms = tick_at_ms(s);
+    const uint64_t at_ms = min_of(tick_at_ms(s), turns_wake_ms(s));
     const struct twophase *all = s->twophase;
     return all->parked_count > 0 && all->parked_wake_ms < at_ms ? all->parked_wake_ms : at_ms;
 }
@@ -362,6 +364,7 @@ void twophase_init(struct service *s)
 {
     s->twophase = module_new(s, sizeof *s->twophase);
     list_init(&s->twophase->all);
+    list_init(&s->twophase->waiting);
     list_init(&s->twophase->parked);
 }
 
