@@ -26,7 +26,7 @@
  * With CLIENTS_CROWD active clients, turns are delayed a little.  Each turn has a fixed cost, so
  * larger turns shorten the wait for all.  The number of requests in a turn would be a bad trigger,
  * because it is small exactly when turns should be rarer.  So would the load, because 16 clients
- * keep a master as busy as 256.  Fewer entries in flight would save only syncs.
+ * keep a master as busy as 256.
  */
 #ifndef LOCKD_CLIENTS_CLIENTS_H
 #define LOCKD_CLIENTS_CLIENTS_H

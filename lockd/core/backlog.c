@@ -27,6 +27,7 @@ enum {
     /* Finishes count as equal within this cost.  So small commands of a client leave together,
      * and their replies share a system call. */
     QUANTUM = 16,
+    BUSY_MS = 100,  /* A client isn't quiet for this long after a bulk command. */
     RISE_MS = 1000, /* The time in which `write_ms` may rise by 1. */
 };
 
@@ -34,9 +35,9 @@ enum {
  * only their priority, never the order of their commands. */
 struct usage {
     uint64_t client;
-    uint64_t finish; /* The finish of the client's last command that left the backlog. */
-    uint32_t queued; /* The cost of its commands in the queue. */
-    bool was_bulk;   /* The client's last command counted as bulk. */
+    uint64_t finish;        /* The finish of the client's last command that left the backlog. */
+    uint64_t busy_until_ms; /* Until then the client isn't quiet, because it has sent bulk. */
+    uint32_t queued;        /* The cost of its commands in the queue. */
 };
 
 struct flow_key {
@@ -74,6 +75,7 @@ struct backlog {
     uint64_t virtual_time;
     uint32_t credit_halves;   /* Twice the cost that may still start before the virtual time. */
     uint64_t shared_until_ms; /* Until then the smaller budget applies. */
+    uint64_t bulk_ms;         /* When a bulk command last ended. */
     uint64_t write_ms;        /* How long a write takes without bulk. */
     uint64_t measured_ms;     /* When that was last set. */
     struct usage usage[1 << USAGE_BITS];
@@ -167,19 +169,11 @@ bool backlog_delays(struct service *s, struct pending *pending,
                     const struct lease_command *command)
 {
     const struct usage *usage = usage_of(s, pending->client);
-    const bool is_known = usage->client == pending->client;
-    const uint32_t queued = is_known ? usage->queued : 0;
+    const uint32_t queued = usage->client == pending->client ? usage->queued : 0;
     pending->cost = cost_of(pending, command);
     pending->is_bulk = queued >= BACKLOG_LIGHT_COUNT || pending->cost > BACKLOG_LIGHT_COST ||
                        has_predecessor(s, pending->client, command->session);
-    if (pending->is_bulk) {
-        return s->backlog->heap.count > 0 || !is_within_budget(s);
-    }
-    const bool is_quiet = !is_known || (queued == 0 && !usage->was_bulk);
-    if (is_quiet && commands_pending(s)->bulk_count + s->backlog->heap.count > 0) {
-        s->backlog->shared_until_ms = s->now_ms + BACKLOG_QUIET_MS;
-    }
-    return false;
+    return pending->is_bulk && (s->backlog->heap.count > 0 || !is_within_budget(s));
 }
 
 static bool leaves_before(const struct heap_link *first, const struct heap_link *second)
@@ -355,9 +349,13 @@ void backlog_queued(struct service *s, const struct pending *pending)
         return;
     }
     struct usage *usage = usage_of(s, pending->client);
-    usage->queued = (usage->client == pending->client ? usage->queued : 0) + pending->cost;
-    usage->client = pending->client;
-    usage->was_bulk = pending->is_bulk;
+    if (usage->client != pending->client) {
+        *usage = (struct usage){.client = pending->client, .finish = usage->finish};
+    }
+    usage->queued += pending->cost;
+    if (pending->is_bulk) {
+        usage->busy_until_ms = s->now_ms + BUSY_MS;
+    }
 }
 
 /* The estimate falls at once and rises slowly, so that only the fastest writes count. */
@@ -369,6 +367,15 @@ static void measure_write(struct backlog *b, uint64_t now_ms, uint64_t took_ms)
     }
 }
 
+/* Judge this when a command has ended.  At its arrival, the first command of a burst would look
+ * like a quiet client's. */
+static bool is_quiet(const struct service *s, uint64_t client)
+{
+    const struct usage *usage = usage_of(s, client);
+    return (usage->client != client || (usage->queued == 0 && s->now_ms >= usage->busy_until_ms)) &&
+           !has_predecessor(s, client, /* session= */ 0);
+}
+
 void backlog_settled(struct service *s, const struct pending *pending)
 {
     struct backlog *b = s->backlog;
@@ -376,8 +383,13 @@ void backlog_settled(struct service *s, const struct pending *pending)
     if (usage->client == pending->client) {
         usage->queued -= usage->queued < pending->cost ? usage->queued : pending->cost;
     }
-    if (!pending->is_bulk && b->heap.count == 0 && commands_pending(s)->bulk_count == 0) {
+    const bool bulk_remains = b->heap.count + commands_pending(s)->bulk_count > 0;
+    if (pending->is_bulk) {
+        b->bulk_ms = s->now_ms;
+    } else if (!bulk_remains && b->bulk_ms <= pending->since_ms) {
         measure_write(b, s->now_ms, s->now_ms - pending->since_ms);
+    } else if (pending->cost > 0 && is_quiet(s, pending->client)) {
+        b->shared_until_ms = s->now_ms + BACKLOG_QUIET_MS;
     }
 }
 

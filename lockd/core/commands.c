@@ -44,6 +44,7 @@
 
 enum {
     REFUSED_CLIENTS_MAX = 4096, /* Size of the table of refused clients. */
+    BUSY_COMMANDS = 16,         /* See may_delay(). */
 };
 
 /* A client whose commands are refused because the queue is too long.  Two clients may share a
@@ -243,7 +244,7 @@ void commands_make(const struct service_request *request, struct bytes path,
 /* An acquire that must wait for its lock doesn't force an entry of its own.  The disks would
  * write that entry first and so delay the release for which the acquire waits.  Neither do some
  * commands of transactions between cells.  Such a command keeps its place in the queue until
- * another command is proposed, an entry is applied, or SERVICE_ACQUIRE_DELAY_MS have passed.
+ * another command is proposed, an entry is applied, or SERVICE_PROPOSE_DELAY_MS have passed.
  * Answering the new holder before the old one instead would help only if both belonged to one
  * process. */
 static bool must_wait_anyway(const struct service *s, const struct lease_command *command)
@@ -253,6 +254,14 @@ static bool must_wait_anyway(const struct service *s, const struct lease_command
     }
     return command->type == LEASE_CMD_ACQUIRE && command->wait &&
            lease_acquire_would_wait(s->state, command->path, command->mode);
+}
+
+/* While many commands are in flight, a new one waits in the same way, so that entries are larger.
+ * With few in flight, overlapping entries gain more than that saves. */
+static bool may_delay(const struct service *s, const struct lease_command *command)
+{
+    const struct pending_queue *q = &s->commands->queue;
+    return q->count - q->queued >= BUSY_COMMANDS || must_wait_anyway(s, command);
 }
 
 void commands_push(struct service *s, const struct pending *pending,
@@ -272,7 +281,7 @@ static inline enum queued admit(struct service *s, struct pending *pending,
 {
     const enum queued queued = cache_admit_request(s, pending, command);
     if (queued == QUEUE_JOINED) {
-        s->commands->propose_now = s->commands->propose_now || !must_wait_anyway(s, command);
+        s->commands->propose_now = s->commands->propose_now || !may_delay(s, command);
         commands_push(s, pending, command);
     }
     return queued;
@@ -425,7 +434,7 @@ static uint64_t propose_at_ms(const struct service *s)
 {
     return s->commands->propose_now || s->commands->queue.queued == 0
                ? UINT64_MAX
-               : pending_queued(&s->commands->queue, 0)->since_ms + SERVICE_ACQUIRE_DELAY_MS;
+               : pending_queued(&s->commands->queue, 0)->since_ms + SERVICE_PROPOSE_DELAY_MS;
 }
 
 void commands_propose(struct service *s, uint64_t wall_ms)

@@ -35,9 +35,9 @@ enum {
                                          * has waited this long... */
     SERVICE_QUEUE_EXTRA_MS = 1500,      /* ...or up to this much longer, for clients that were
                                          * refused before. */
-    SERVICE_ACQUIRE_DELAY_MS = 2,       /* How long an acquire that must wait for its lock may
-                                         * wait for a slot. */
-    SERVICE_SET_BYTES = 1024 * 1024,    /* Average size of the changed rows at which they are
+    SERVICE_PROPOSE_DELAY_MS = 2,       /* How long a command may wait for others to share its
+                                         * slot. */
+    SERVICE_SET_BYTES = 2048 * 1024,    /* Average size of the changed rows at which they are
                                          * written to the tables. */
     SERVICE_SET_MS = 1000,              /* Changes are written after this time at the latest. */
     SERVICE_CELL_MAX = STORE_CELL_MAX,

@@ -215,6 +215,46 @@ static void entries_stay_large_without_competition(void **state)
     assert_true(commit(w) >= BACKLOG_BUDGET);
 }
 
+/* The first commands of each burst are light. */
+static void pipelining_clients_are_not_quiet(void **state)
+{
+    enum { CLIENTS = 4, WINDOW = 64 };
+    struct world *w = *state;
+    for (uint64_t client = 1; client <= CLIENTS; client++) {
+        flood(w, client, 1, WINDOW, SMALL);
+    }
+    for (uint32_t i = 0; i < 5; i++) {
+        assert_int_equal(commit(w), CLIENTS * WINDOW);
+    }
+}
+
+static void a_quiet_put_at_the_end_of_a_bulk_entry_counts(void **state)
+{
+    struct world *w = *state;
+    flood(w, 1, 1, BACKLOG_BUDGET / 2, SMALL);
+    cost_of_quiet_put(w, SMALL);
+    assert_true(commit(w) < 2 * BACKLOG_SHARED_BUDGET);
+}
+
+/* Few commands in flight don't delay a new one, and many do for a moment. */
+static void a_busy_master_proposes_larger_entries(void **state)
+{
+    enum { BUSY = 16 };
+    struct world *w = *state;
+    const struct replica *r = &w->cell->replica[0];
+    settle(w->cell);
+    w->cell->replica[0].stalled = true;
+    for (uint64_t client = 1; client <= BUSY + 2; client++) {
+        put(w, client, ++w->tag, SMALL);
+        turn(w->cell, 0);
+        assert_int_equal(unsynced_cost(r), client < BUSY ? client : BUSY);
+    }
+    w->cell->now_ms += SERVICE_PROPOSE_DELAY_MS;
+    turn(w->cell, 0);
+    assert_int_equal(unsynced_cost(r), BUSY + 2);
+    end_stall(w);
+}
+
 static void a_slow_disk_gets_a_larger_budget(void **state)
 {
     enum { WRITE_MS = 10 };
@@ -382,6 +422,9 @@ int main(void)
         IN_A_WORLD(large_beside_large),
         IN_A_WORLD(floods_share_by_cost),
         IN_A_WORLD(entries_stay_large_without_competition),
+        IN_A_WORLD(pipelining_clients_are_not_quiet),
+        IN_A_WORLD(a_quiet_put_at_the_end_of_a_bulk_entry_counts),
+        IN_A_WORLD(a_busy_master_proposes_larger_entries),
         IN_A_WORLD(a_slow_disk_gets_a_larger_budget),
         IN_A_WORLD(new_clients_do_not_starve_a_flood),
         IN_A_WORLD(a_session_keeps_its_order_across_connections),

@@ -50,7 +50,7 @@ static uint64_t hold(struct scene *scene, uint64_t session, const char *name, ui
     request.wait_ms = wait_ms;
     request.delay_ms = 300;
     const uint64_t tag = run(scene, &request, name);
-    pass(scene->cell, SERVICE_ACQUIRE_DELAY_MS); /* If the lock isn't free, the command is
+    pass(scene->cell, SERVICE_PROPOSE_DELAY_MS); /* If the lock isn't free, the command is
                                                   * delayed. */
     return tag;
 }

@@ -35,7 +35,7 @@ static struct cell *start_hung(uint32_t replicas)
     assert_int_equal(execute(cell, &request)->reply.outcome, SERVICE_DONE);
     hold(cell, 3, HUNG);
     acquire(cell, m, 4, WAITER, LOCK);
-    pass(cell, SERVICE_ACQUIRE_DELAY_MS + 1);
+    pass(cell, SERVICE_PROPOSE_DELAY_MS + 1);
     return cell;
 }
 

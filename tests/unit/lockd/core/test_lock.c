@@ -118,7 +118,7 @@ static void forgotten_waiters(void **state)
         request.client = 10 + i % 7;
         submit(cell, m, &request);
         if (i % 20 == 19) {
-            pass(cell, SERVICE_ACQUIRE_DELAY_MS);
+            pass(cell, SERVICE_PROPOSE_DELAY_MS);
         }
     }
     for (uint32_t client = 10; client < 14; client++) {
@@ -304,7 +304,7 @@ static void over_a_lost_master(void **state)
     acquire(cell, m, 3, 11, "/ls/test/lock");
     settle(cell);
     acquire(cell, m, 4, 12, "/ls/test/lock");
-    pass(cell, SERVICE_ACQUIRE_DELAY_MS);
+    pass(cell, SERVICE_PROPOSE_DELAY_MS);
     const struct service_reply first = *reply_to(cell, 3);
     cell->replica[m].cut = true;
     const uint32_t n = await_master(cell);
@@ -317,7 +317,7 @@ static void over_a_lost_master(void **state)
     request = acquire_of(14, 12, "/ls/test/lock");
     request.request = 4;
     submit(cell, n, &request);
-    pass(cell, SERVICE_ACQUIRE_DELAY_MS);
+    pass(cell, SERVICE_PROPOSE_DELAY_MS);
     assert_int_equal(outcome_of(cell, 13), SERVICE_DONE);
     assert_int_equal(reply_to(cell, 13)->token, first.token);
     assert_int_equal(reply_to(cell, 13)->slot, first.slot);
@@ -346,7 +346,7 @@ static void a_retry_joins_a_wait_without_a_slot(void **state)
     struct service_request retry = acquire_of(5, 12, "/ls/test/lock");
     retry.request = 4;
     submit(cell, m, &retry);
-    pass(cell, SERVICE_ACQUIRE_DELAY_MS);
+    pass(cell, SERVICE_PROPOSE_DELAY_MS);
     assert_int_equal(status_of(cell, m).position.slot, slot);
     assert_int_equal(outcome_of(cell, 4), SERVICE_UNKNOWN);
 
@@ -360,7 +360,7 @@ static void a_retry_joins_a_wait_without_a_slot(void **state)
     retry.acks = &(struct lease_range){100, 119};
     retry.acks_count = 1;
     submit(cell, m, &retry);
-    pass(cell, SERVICE_ACQUIRE_DELAY_MS);
+    pass(cell, SERVICE_PROPOSE_DELAY_MS);
     assert_int_equal(status_of(cell, m).position.slot, later + 1);
 
     /* The log answers a retry that acknowledges its own number, and all after that. */
@@ -368,7 +368,7 @@ static void a_retry_joins_a_wait_without_a_slot(void **state)
         retry.tag = tag;
         retry.ack_floor = tag == 6 ? 4 : 0;
         submit(cell, m, &retry);
-        pass(cell, SERVICE_ACQUIRE_DELAY_MS);
+        pass(cell, SERVICE_PROPOSE_DELAY_MS);
         assert_refused(cell, tag, LEASE_ACKNOWLEDGED);
     }
     release(cell, m, 8, 11, "/ls/test/lock", reply_to(cell, 3)->token);
@@ -396,7 +396,7 @@ static void an_acquire_shares_the_slot_of_the_release(void **state)
 
     /* If no release comes soon, the acquire gets a slot of its own. */
     acquire(cell, m, 6, 11, "/ls/test/lock");
-    pass(cell, SERVICE_ACQUIRE_DELAY_MS - 1);
+    pass(cell, SERVICE_PROPOSE_DELAY_MS - 1);
     assert_int_equal(status_of(cell, m).counts.waiting, 0);
     pass(cell, 1);
     assert_int_equal(status_of(cell, m).counts.waiting, 1);
@@ -413,7 +413,7 @@ static void an_acquire_chosen_under_another_master(void **state)
     acquire(cell, m, 3, 11, "/ls/test/lock");
     pass(cell, 150);
     acquire(cell, m, 4, 12, "/ls/test/lock");
-    cell->now_ms += SERVICE_ACQUIRE_DELAY_MS;
+    cell->now_ms += SERVICE_PROPOSE_DELAY_MS;
     turn(cell, m);
     while (cell->mail_count > 0) {
         deliver(cell);

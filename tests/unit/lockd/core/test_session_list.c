@@ -68,7 +68,7 @@ static void run(struct cell *cell, struct service_request request)
 {
     cell->answers_count = 0;
     submit(cell, await_master(cell), &request);
-    pass(cell, SERVICE_ACQUIRE_DELAY_MS + 1);
+    pass(cell, SERVICE_PROPOSE_DELAY_MS + 1);
 }
 
 /* Only root may read "s".  Sessions 1 and 3 are ann's, 2 is bob's. */

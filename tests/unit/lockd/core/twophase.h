@@ -94,7 +94,7 @@ static inline enum service_outcome relay_to(struct cell *cell, uint32_t index,
 static inline void settle_delayed(struct cell *cell)
 {
     settle(cell);
-    pass(cell, SERVICE_ACQUIRE_DELAY_MS);
+    pass(cell, SERVICE_PROPOSE_DELAY_MS);
 }
 
 static inline void hand_over(struct scene *scene, struct relay relay)
