@@ -66,6 +66,7 @@ nav:
       - reference/guarantees-operations.md
       - reference/limits.md
       - reference/performance.md
+      - reference/performance-setups.md
       - reference/metrics.md
       - Comparison: reference/comparison.md
       - reference/glossary.md

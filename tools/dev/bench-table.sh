@@ -1,11 +1,11 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# bench-table.sh -- measures the table of docs/reference/performance.md on this machine.
+# bench-table.sh -- measures lockd's throughput and latency on this machine.
 #
 #     tools/dev/bench-table.sh [LOCKBENCH]
 #
-# Runs lock, put and get with 1, 64 and 256 clients, and the other workloads of the table.
+# Runs lock, put and get with 1, 64 and 256 clients, and a few other workloads.
 # Each point runs REPS times (3) for SECS seconds (10), with a cell of its own.  The points take
 # turns, so that changes on the machine affect all of them.  Prints Markdown: a line about the
 # machine, and the medians with their extremes.  Files are below DIR (TMPDIR, or /tmp), which

@@ -11,7 +11,7 @@
 # A run takes about 9 minutes, without and with limits for the noisy principal.  It fails if a
 # polite client's put takes more than three times as long as with the same noise at another cell, if
 # a KeepAlive of the noise waits more than 4 s, or if a dead holder's lock passes on more than 1 s
-# late.  docs/reference/performance.md has the results.
+# late.  docs/reference/performance-setups.md has the results.
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
