@@ -13,7 +13,7 @@ service_sources = files(
   'core/cache/marks.c', 'core/cache/sweep.c',
   'core/twophase/cells.c', 'core/twophase/coordinator.c', 'core/twophase/decisions.c',
   'core/twophase/divide.c', 'core/twophase/parked.c', 'core/twophase/participant.c',
-  'core/twophase/hold.c', 'core/twophase/precedence.c', 'core/twophase/turns.c',
+  'core/twophase/hold.c', 'core/twophase/precedence.c', 'core/twophase/conflicts.c',
   'core/twophase/twophase.c',
   'core/watch/cursor.c', 'core/watch/delayed.c', 'core/watch/index.c', 'core/watch/moved.c',
   'core/watch/notify.c', 'core/watch/queue.c', 'core/watch/walk.c', 'core/watch/watcher.c',

@@ -23,7 +23,7 @@
 #include <pthread.h>
 
 struct lockd_client {
-    struct fork_stamp made_here; /* Clear in a forked child. */
+    struct fork_stamp made_here;  /* Clear in a forked child. */
     bool used;                   /* client_lock() has succeeded before. */
     bool plain_names;            /* The option `environment`; constant. */
     pthread_mutex_t mutex;

@@ -77,7 +77,7 @@ static void free_messages(struct service *s, struct coordinated_txn *txn)
 void coordinator_remove(struct service *s, struct coordinated_txn *txn)
 {
     if (txn->phase == TWOPHASE_WAITING) {
-        turns_remove(s, txn);
+        conflicts_remove(s, txn);
     }
     free_messages(s, txn);
     table_remove(s, &s->twophase->by_id, &txn->by_id, hash_txn);

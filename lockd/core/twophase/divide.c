@@ -9,8 +9,8 @@
  * may be a retry whose outcome is already stored.
  *
  * PREPARE is sent when START is queued, so that all cells log their reservations at the same time.
- * If START waits for its turn or for caches, or will conflict, PREPARE follows when START is
- * applied.  If all names are in this cell, START executes the transaction at once.
+ * If START waits for another transaction or for caches, or will conflict, PREPARE follows when
+ * START is applied.  If all names are in this cell, START executes the transaction at once.
  */
 #include "lockd/core/twophase/internal.h"
 
@@ -203,7 +203,7 @@ static void start_or_wait(struct service *s, const struct service_request *reque
     if (start->txn_body.size > TWOPHASE_SHARE_MAX ||
         !encode_prepares(s, request, txn, coordinated)) {
         start->twophase.refusal = LEASE_TOO_LARGE;
-    } else if (turns_take(s, request, txn, start, coordinated)) {
+    } else if (conflicts_take(s, request, txn, start, coordinated)) {
         return;
     }
     if (divide_start(s, request, start, coordinated) == QUEUE_JOINED &&

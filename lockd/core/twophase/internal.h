@@ -5,7 +5,7 @@
  *
  *     twophase.c      dispatches messages, applied commands and ticks to the files below
  *     divide.c        coordinator: divides a client's transaction among the cells, and starts it
- *     turns.c         coordinator: delays the start until a conflicting transaction is decided
+ *     conflicts.c     coordinator: delays the start until a conflicting transaction is decided
  *     coordinator.c   coordinator: collects the votes, decides, and answers the client
  *     decisions.c     coordinator: repeats COMMIT until all participants have applied it
  *     participant.c   participant: logs PREPARE, sends the vote, and asks for overdue decisions
@@ -64,7 +64,7 @@ struct voter {
 };
 
 enum twophase_phase {
-    /* The transaction waits for its turn.  Nothing is queued or sent yet. */
+    /* The transaction waits for a conflicting one.  Nothing is queued or sent yet. */
     TWOPHASE_WAITING = 1,
     /* The command that prepares the coordinator's own operations is queued, but not yet applied. */
     TWOPHASE_STARTING,
@@ -89,7 +89,7 @@ struct abort_reason {
 };
 
 /* What a transaction needs only in the phase TWOPHASE_WAITING. */
-struct turn {
+struct conflict {
     struct list link;          /* In the list twophase.waiting. */
     uint64_t predecessor;      /* The number of the transaction that it waits for. */
     struct owned_buffer start; /* The encoded START command. */
@@ -117,7 +117,7 @@ struct coordinated_txn {
     /* When the transaction's current wait began.  Set at its creation, and again when PREPARE and
      * COMMIT are first sent.  Retransmissions and the timeout for votes count from this time. */
     uint64_t since_ms;
-    struct turn turn;
+    struct conflict conflict;
     struct twophase_layout layout;
     struct owned_buffer outline;
     uint32_t count;
@@ -248,18 +248,18 @@ enum lease_pause twophase_pause_of(const struct service *s,
 enum queued divide_start(struct service *s, const struct service_request *request,
                          struct lease_command *start, struct coordinated_txn *coordinated);
 
-/* ------------------------------------------------------------------ turns.c */
+/* -------------------------------------------------------------- conflicts.c */
 
-/* Returns true if the client's transaction `txn` waits for its turn.  This module then copies
- * `start`, and calls divide_start() later. */
-bool turns_take(struct service *s, const struct service_request *request,
-                const struct lease_command *txn, const struct lease_command *start,
-                struct coordinated_txn *coordinated);
-void turns_remove(struct service *s, struct coordinated_txn *txn);
+/* Returns true if the client's transaction `txn` waits for a conflicting one.  This module then
+ * copies `start`, and calls divide_start() later. */
+bool conflicts_take(struct service *s, const struct service_request *request,
+                    const struct lease_command *txn, const struct lease_command *start,
+                    struct coordinated_txn *coordinated);
+void conflicts_remove(struct service *s, struct coordinated_txn *txn);
 
-/* Starts the transactions whose turn has come, or that have waited for a whole tick. */
-void turns_start_due(struct service *s);
-uint64_t turns_wake_ms(const struct service *s);
+/* Starts the transactions that needn't wait any longer, or have waited for a whole tick. */
+void conflicts_start_due(struct service *s);
+uint64_t conflicts_wake_ms(const struct service *s);
 
 /* ------------------------------------------------------------ coordinator.c */
 

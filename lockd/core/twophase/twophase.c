@@ -292,12 +292,12 @@ void twophase_tick(struct service *s)
         participant_tick(s);
         coordinator_tick(s);
     }
-    turns_start_due(s);
+    conflicts_start_due(s);
 }
 
 uint64_t twophase_wake_ms(const struct service *s)
 {
-    const uint64_t at_ms = min_of(tick_at_ms(s), turns_wake_ms(s));
+    const uint64_t at_ms = min_of(tick_at_ms(s), conflicts_wake_ms(s));
     const struct twophase *all = s->twophase;
     return all->parked_count > 0 && all->parked_wake_ms < at_ms ? all->parked_wake_ms : at_ms;
 }

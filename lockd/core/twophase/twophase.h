@@ -69,7 +69,7 @@ bool parked_answer(struct service *s);
 void parked_keep_principals(struct service *s);
 
 /* Retransmits unanswered messages, aborts transactions whose votes are late, and starts those whose
- * turn has come.  Call before commands_propose(). */
+ * conflict has ended.  Call before commands_propose(). */
 void twophase_tick(struct service *s);
 uint64_t twophase_wake_ms(const struct service *s);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * turns.c -- lets conflicting transactions take turns at their coordinator.
+ * conflicts.c -- queues conflicting transactions at their coordinator.
  *
  * A conflict costs a log entry for the refusal, and the client's backoff.  So a transaction that
  * shares a name with an unfinished one of this master waits in memory.  Its START is queued right
@@ -24,7 +24,7 @@ enum {
 
 static struct coordinated_txn *waiter_of(const struct list *at)
 {
-    return LIST_ELEMENT(at, struct coordinated_txn, turn.link);
+    return LIST_ELEMENT(at, struct coordinated_txn, conflict.link);
 }
 
 /* Returns the transaction with this number if it is worth waiting for, or else NULL.  One that has
@@ -57,11 +57,11 @@ static uint64_t record_names(struct service *s, const struct lease_command *txn,
     return predecessor;
 }
 
-void turns_remove(struct service *s, struct coordinated_txn *txn)
+void conflicts_remove(struct service *s, struct coordinated_txn *txn)
 {
-    list_remove(&txn->turn.link);
+    list_remove(&txn->conflict.link);
     s->twophase->waiting_count--;
-    owned_free(s, &txn->turn.start);
+    owned_free(s, &txn->conflict.start);
 }
 
 /* Starts a waiting transaction, or drops it if its client is gone or must find another master. */
@@ -76,9 +76,9 @@ static void end_wait(struct service *s, struct coordinated_txn *txn)
         coordinator_remove(s, txn);
         return;
     }
-    struct owned_buffer encoded = txn->turn.start;
-    txn->turn.start = (struct owned_buffer){.data = NULL};
-    turns_remove(s, txn);
+    struct owned_buffer encoded = txn->conflict.start;
+    txn->conflict.start = (struct owned_buffer){.data = NULL};
+    conflicts_remove(s, txn);
     txn->phase = TWOPHASE_STARTING;
     txn->since_ms = s->now_ms;
     txn->requester.op = 0;
@@ -110,9 +110,9 @@ static void start_original(struct service *s, const struct coordinated_txn *retr
     }
 }
 
-bool turns_take(struct service *s, const struct service_request *request,
-                const struct lease_command *txn, const struct lease_command *start,
-                struct coordinated_txn *coordinated)
+bool conflicts_take(struct service *s, const struct service_request *request,
+                    const struct lease_command *txn, const struct lease_command *start,
+                    struct coordinated_txn *coordinated)
 {
     struct twophase *all = s->twophase;
     start_original(s, coordinated);
@@ -125,23 +125,23 @@ bool turns_take(struct service *s, const struct service_request *request,
     coordinated->phase = TWOPHASE_WAITING;
     coordinated->requester =
         (struct pending){.client = request->client, .tag = request->tag, .op = OP_NODE_TXN};
-    struct turn *turn = &coordinated->turn;
-    turn->predecessor = predecessor;
-    struct writer w = owned_begin(s, &turn->start, lease_command_size(start));
+    struct conflict *conflict = &coordinated->conflict;
+    conflict->predecessor = predecessor;
+    struct writer w = owned_begin(s, &conflict->start, lease_command_size(start));
     lease_command_encode(start, &w);
-    turn->start.size = w.size;
-    list_push_back(&all->waiting, &turn->link);
+    conflict->start.size = w.size;
+    list_push_back(&all->waiting, &conflict->link);
     all->waiting_count++;
     return true;
 }
 
 static uint64_t start_at_ms(const struct service *s, const struct coordinated_txn *txn)
 {
-    const bool waits = !s->closing && find_ahead(s, txn->turn.predecessor) != NULL;
+    const bool waits = !s->closing && find_ahead(s, txn->conflict.predecessor) != NULL;
     return waits ? txn->since_ms + TWOPHASE_TICK_MS : s->now_ms;
 }
 
-void turns_start_due(struct service *s)
+void conflicts_start_due(struct service *s)
 {
     const struct list *waiting = &s->twophase->waiting;
     for (struct list *at = waiting->next, *next; at != waiting; at = next) {
@@ -152,7 +152,7 @@ void turns_start_due(struct service *s)
     }
 }
 
-uint64_t turns_wake_ms(const struct service *s)
+uint64_t conflicts_wake_ms(const struct service *s)
 {
     const struct list *waiting = &s->twophase->waiting;
     uint64_t at_ms = UINT64_MAX;
