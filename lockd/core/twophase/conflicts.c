@@ -2,7 +2,7 @@
  *
  * conflicts.c -- queues conflicting transactions at their coordinator.
  *
- * A conflict costs a log entry for the refusal, and the client's backoff.  So a transaction that
+ * Refusing a transaction costs a log entry, and the client's backoff.  So a transaction that
  * shares a name with an unfinished one of this master waits in memory.  Its START is queued right
  * behind that predecessor's DECIDE, and the two commands share a log entry.
  *
@@ -17,7 +17,7 @@
 #include "paxos/base/pure.h"
 
 enum {
-    /* Further or larger transactions start at once. */
+    /* Beyond this number of waiting transactions, or this size, a transaction doesn't wait. */
     WAITING_MAX = 256,
     WAITING_BYTES_MAX = 16 * 1024,
 };

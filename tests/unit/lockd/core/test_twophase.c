@@ -7,11 +7,6 @@
 
 enum { SESSION = 11, VOTE_TIMEOUT_MS = 2300 };
 
-static uint64_t slot_of(struct cell *cell)
-{
-    return lease_position(state_of(cell)).slot;
-}
-
 static void a_txn_is_answered_after_two_rounds(void **state)
 {
     (void)state;

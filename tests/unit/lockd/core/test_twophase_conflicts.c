@@ -6,11 +6,6 @@
 
 enum { SESSION = 11, OTHER_CLIENT = 2, WAITING_MAX = 256, WAIT_MS = 250 };
 
-static uint64_t slot_of(struct cell *cell)
-{
-    return lease_position(state_of(cell)).slot;
-}
-
 static uint64_t write_as(struct scene *s, uint64_t client, const char *east, const char *west)
 {
     struct service_request request = about(OP_NODE_TXN, "");

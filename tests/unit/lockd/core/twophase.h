@@ -175,6 +175,11 @@ static inline const struct lease_state *state_of(struct cell *cell)
     return service_state(cell->replica[await_master(cell)].s);
 }
 
+static inline uint64_t slot_of(struct cell *cell)
+{
+    return lease_position(state_of(cell)).slot;
+}
+
 static inline void assert_file(struct cell *cell, const char *path, const char *expected)
 {
     struct lease_stat stat;
