@@ -19,7 +19,6 @@ Figure = tuple[str, str, float]
 Figures = dict[str, dict[str, list[float]]]
 
 SETUP_SECONDS_MAX = 300  # For compiling, or for all that a load does outside its measured time.
-LOCKBENCH_WARMUP_MIN = 0.2  # Its first stale gets may reach a follower before their file does.
 
 
 class Failure(SystemExit):
@@ -100,8 +99,8 @@ def lockbench(workload: Workload, seconds: int, warmup: int, *options: str) -> f
     """Measures lockd.  Without --endpoints among the options, lockbench starts a new cell."""
     operation = workload.operation.replace("stale-get", "get --level stale").split()
     result = json.loads(run(BUILD / "tools" / "lockbench", *operation, "--clients",
-                            workload.clients, "--seconds", seconds, "--warmup",
-                            max(warmup, LOCKBENCH_WARMUP_MIN), "--json", *options, seconds=seconds))
+                            workload.clients, "--seconds", seconds, "--warmup", warmup, "--json",
+                            *options, seconds=seconds))
     if result["errors"] > 0 or result["ops"] == 0:
         raise Failure(f"lockbench {workload.name} completed {result['ops']} operations, "
                       f"with the errors {result['errors_by_code']}")

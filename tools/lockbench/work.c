@@ -73,8 +73,12 @@ static void end_operation(struct worker *w, enum lockd_rc rc, uint64_t latency_u
         histogram_add(&l->result->latencies, latency_us);
         l->result->ops++;
     }
-    l->ready += !w->ready;
-    w->ready = true; /* Even if the operation failed, because overload must be measurable. */
+    /* A failed operation makes the worker ready too, because overload must be measurable.  But a
+     * stale read may have reached a follower before its file did. */
+    if (!w->ready && rc != LOCKD_E_NO_NODE) {
+        w->ready = true;
+        l->ready++;
+    }
     continue_work(w);
 }
 

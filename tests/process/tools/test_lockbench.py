@@ -103,6 +103,12 @@ def _():
         assert len(sizes) > 1 and sizes <= {100, 5000, 262144}, sizes
 
 
+@case("stale reads aren't measured until the followers have their file", seconds=60)
+def _():
+    result = bench_until(has_ops, "get", "--level", "stale", "--clients", "16", "--lockd", LOCKD)
+    assert "LOCKD_E_NO_NODE" not in result["errors_by_code"], result
+
+
 @case("--fresh creates a lock or also its directory for each cycle, and leaves none", seconds=60)
 def _():
     with Cell(count=1) as cell, cell.client() as client:
