@@ -40,7 +40,7 @@ enum {
 };
 
 struct reads {
-    struct pending_read *reads; /* Ring of `capacity`. */
+    struct pending_read *reads; /* Ring of `capacity`.  Like `names`, it restarts when empty. */
     uint32_t capacity;
     uint32_t first;
     uint32_t count;
@@ -484,8 +484,8 @@ static void drop_oldest(struct reads *q)
 {
     const struct pending_read *read = read_at(q, 0);
     byte_ring_drop(&q->names, (size_t)read->path_size + read->after_size);
-    q->first = q->first + 1 == q->capacity ? 0 : q->first + 1;
     q->count--;
+    q->first = q->count == 0 || q->first + 1 == q->capacity ? 0 : q->first + 1;
 }
 
 bool reads_answer(struct service *s, uint64_t confirmed)
@@ -578,4 +578,5 @@ void reads_check(const struct service *s)
         bytes += (size_t)read->path_size + read->after_size;
     }
     assert(bytes == s->reads->names.used);
+    assert(s->reads->count > 0 || s->reads->first == 0);
 }
