@@ -68,7 +68,7 @@ scripts() {
     mypy --strict --python-version 3.9 --follow-imports silent --cache-dir /dev/null \
         "${typed[@]}" || return 1
     [ "${#shell[@]}" -eq 0 ] || shellcheck -x "${shell[@]}" || return 1
-    peers || return 1
+    peers && check_thread_tests || return 1
     echo "scripts: ${#python[@]} in Python and ${#shell[@]} in shell, 0 findings"
 }
 
@@ -83,19 +83,25 @@ declare -A THREAD_TESTS=(
     [lockd/os/handshake_thread.c]='tls'
     [lockd/clients/thread.c]='identity limits hostile_watch http twophase_links'
     [lockd/store/writer.c]='backup_levels'
+    [tools/lockctl/client/survey.c]='group_health'
     [tools/lockctl/commands/top/feed.c]='top'
 )
 
-threads() {
-    local folder=$root/build-threads failed=0 source reports test
-    local -a named units targets tests=(python-properties)
-    cd "$root" || return 1
+# `scripts` checks this too, because `threads` runs only at night.
+check_thread_tests() {
+    local source
     for source in $(git grep -l pthread_create -- '*.c' ':!tests' ':!docs'); do
         if [ -z "${THREAD_TESTS[$source]:-}" ]; then
             echo "analyse.sh: $source starts a thread; name its tests in THREAD_TESTS" >&2
             return 1
         fi
     done
+}
+
+threads() {
+    local folder=$root/build-threads failed=0 reports test
+    local -a named units targets tests=(python-properties)
+    cd "$root" && check_thread_tests || return 1
     mapfile -t named < <(tr " " "\n" <<<"${THREAD_TESTS[*]}" | sort -u) # Meson refuses duplicates.
     for test in "${named[@]}" tests/process/properties/test_*.py; do
         test=${test#*/test_}
