@@ -426,10 +426,13 @@ def renew(run: Run) -> Fault:
     victims = [] if run.options.plain else [one for one in _one(run) if one.ready()]
     if not victims:
         return None
-    new = protection.authority().replica(victims[0])
+    # The replica with the same number in another cell would get the same file names.
+    issued, own = protection.authority().replica(victims[0]), victims[0].config()["tls"]
+    for part in ("cert", "key"):
+        os.replace(issued[part], f"{own[part]}.new")
 
     def install(victim: Machine, part: str = "key") -> None:
-        os.replace(new[part], victim.config()["tls"][part])
+        os.replace(f"{own[part]}.new", own[part])
         victim.hang_up()
 
     install(victims[0], "cert")
