@@ -156,13 +156,16 @@ class Disk:
                     if undo.kind in (_CREATED, _RENAMED, _DELETED)]
         survivors = rng.randint(0, len(unsynced)) if lucky > 0 else 0
         for undo in reversed(unsynced[survivors:]):
-            path = self.data / undo.name
+            path, to = self.data / undo.name, self.data / undo.to
+            aside = self.aside / str(undo.aside)
+            # The process may have ended between a record and its change.
             if undo.kind == _CREATED:
                 path.unlink(missing_ok=True)
             elif undo.kind == _DELETED:
-                os.link(self.aside / str(undo.aside), path)
-            else:
-                os.rename(self.data / undo.to, path)
+                path.unlink(missing_ok=True)
+                os.link(aside, path)
+            elif to.exists() and not (undo.aside and to.samefile(aside)):
+                os.rename(to, path)
                 if undo.aside:
-                    os.link(self.aside / str(undo.aside), self.data / undo.to)
+                    os.link(aside, to)
         return len(unsynced) - survivors
