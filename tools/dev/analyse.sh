@@ -120,7 +120,7 @@ threads() {
     mapfile -t targets < <(ninja -C "$folder" -t targets all |
         sed -nE 's|^(libclient/python/lockd/[^:]*\.(py\|so)):.*|\1|p')
     ninja -C "$folder" lockd/lockd tools/lock{ctl,bench,check,dump} libclient/watch \
-        tests/process/lockd-{previous,next,before-twophase,before-ending} \
+        tests/process/lockd-{previous,next,before-twophase,before-ending,before-acl-copies} \
         tests/process/{fairness/noisy,properties/callers,gate.so} \
         "${units[@]}" "${targets[@]}" || return 1
 
