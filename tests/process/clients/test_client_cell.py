@@ -10,7 +10,7 @@ import signal
 import time
 
 from harness.cell import STEADY, shared_cell
-from harness.drivers import LANGUAGES, connected, fails
+from harness.drivers import LANGUAGES, SHORT_TIMEOUT_MS, connected, fails
 from harness.line_proxy import Gate, LosesAnswer
 from harness.outcome import ok
 from harness.tap import PATIENCE, case, main, wait_for
@@ -164,7 +164,8 @@ def _(language, cell, d):
         assert ask("put", name=f"{d}/a", content=b"", generation=0)["generation"] == 1
         assert proxy.lost
     with Gate(cell.master(), b'"/ls/local/slow"') as gate, \
-            connected(language, cell, timeout_ms=3000, LOCKD_ENDPOINTS=gate.address, **only) as ask:
+            connected(language, cell, timeout_ms=SHORT_TIMEOUT_MS, LOCKD_ENDPOINTS=gate.address,
+                      **only) as ask:
         ask("put", name=f"{d}/a", content=b"")
         write, read = ask.begin("put", name="slow", content=b""), ask.begin("get", name="slow")
         fails(write, "unknown_outcome"), fails(read, "unavailable")
@@ -270,7 +271,7 @@ def _(language, cell, d):
 
 @each("a lock ends before its lease if the cell is gone, and calls name the cause", count=1)
 def _(language, cell, d):
-    with connected(language, cell, lease_ms=4000, timeout_ms=3000) as ask:
+    with connected(language, cell, lease_ms=4000, timeout_ms=SHORT_TIMEOUT_MS) as ask:
         held = ask("lock", name=f"{d}/a")
         cell.master().kill()
         read = ask.begin("get", name=d)

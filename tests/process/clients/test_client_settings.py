@@ -7,7 +7,7 @@ import pathlib
 
 from harness.cell import STEADY, shared_cell
 from harness.certificates import Authority
-from harness.drivers import LANGUAGES, Driver, connected, fails
+from harness.drivers import LANGUAGES, SHORT_TIMEOUT_MS, Driver, connected, fails
 from harness.tap import case, main
 
 FILES = ("LOCKD_CA", "LOCKD_CERT", "LOCKD_KEY", "LOCKD_CREDENTIAL_FILE")
@@ -47,7 +47,7 @@ def bad_settings(language):
             refused(language, {**good, **changes}, code, words)
         refused(language, good, "invalid_params", "60", lease_ms=61000)
         refused(language, {"LOCKD_ENDPOINTS": f"{cell.host}:1"}, "unavailable", f"{cell.host}:1",
-                timeout_ms=2000)
+                timeout_ms=SHORT_TIMEOUT_MS)
 
 
 def saved_elsewhere(language):

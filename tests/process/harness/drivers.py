@@ -34,6 +34,9 @@ LANGUAGES = ("Go", "Java", "Node")
 PACKAGES = BUILD / "clients"
 SOURCES = pathlib.Path(__file__).resolve().parents[2] / "clients"
 QUICK_JVM = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData")
+# For cases that wait until a call times out.  Connecting has the same limit, and on a busy machine
+# a new JVM needs seconds for its first handshake.
+SHORT_TIMEOUT_MS = 3000 * PATIENCE
 
 
 def command(language: str, jvm: Sequence[str] = QUICK_JVM) -> list[str]:
