@@ -10,6 +10,7 @@
 
 enum {
     CHECK_MS = 1000,
+    TRIM_MS = 60000,
     /* Checks earlier when the state has grown by the reserve divided by this. */
     GROWTH_DIVISOR = 8,
 };
@@ -35,6 +36,9 @@ void loop_check_memory(struct loop *l, uint64_t now_ms)
         return;
     }
     large_pages_grow_heap();
+    if (now_ms / TRIM_MS != l->memory_ms / TRIM_MS) {
+        large_pages_trim_small_heap();
+    }
     const uint64_t configured = (uint64_t)l->config->memory_limit_mib << 20;
     struct headroom h = headroom_read("", configured);
     const uint64_t reserve = headroom_reserve(h.limit);

@@ -15,18 +15,22 @@ enum {
     PAGE_BYTES = 2 * 1024 * 1024,
     LARGE_BYTES = 64 * 1024 * 1024, /* Growth from which a heap counts as large. */
     STEP_BYTES = 64 * 1024 * 1024,
+    SMALL_STEP_BYTES = 256 * 1024,
     /* Setting the step ends the C library's own adaptation of this value.  Larger blocks come
      * from the kernel, and return to it. */
     MMAP_BYTES = 4 * 1024 * 1024,
 };
 
-static bool grow_in_large_steps(void)
+static bool is_large;
+
+/* Also limits the free memory at the end of each thread's arena to two steps. */
+static bool grow_in_steps_of(int bytes)
 {
 #ifdef __GLIBC__
-    return getenv("GLIBC_TUNABLES") == NULL && mallopt(M_TOP_PAD, STEP_BYTES) == 1 &&
-           mallopt(M_TRIM_THRESHOLD, 2 * STEP_BYTES) == 1 &&
-           mallopt(M_MMAP_THRESHOLD, MMAP_BYTES) == 1;
+    return getenv("GLIBC_TUNABLES") == NULL && mallopt(M_TOP_PAD, bytes) == 1 &&
+           mallopt(M_TRIM_THRESHOLD, 2 * bytes) == 1 && mallopt(M_MMAP_THRESHOLD, MMAP_BYTES) == 1;
 #else
+    (void)bytes;
     return false;
 #endif
 }
@@ -38,10 +42,17 @@ void large_pages_trim_heap(void)
 #endif
 }
 
+void large_pages_trim_small_heap(void)
+{
+    if (!is_large && grow_in_steps_of(SMALL_STEP_BYTES)) {
+        large_pages_trim_heap();
+    }
+}
+
 void large_pages_grow_heap(void)
 {
     static uintptr_t done; /* The address up to which the heap has been prepared. */
-    static bool is_large, refused;
+    static bool refused;
     const uintptr_t end = (uintptr_t)sbrk(0);
     if (done == 0 || end < done) {
         done = end;
@@ -49,7 +60,7 @@ void large_pages_grow_heap(void)
     if (refused || end - done < (is_large ? PAGE_BYTES : LARGE_BYTES)) {
         return;
     }
-    is_large = is_large || grow_in_large_steps();
+    is_large = is_large || grow_in_steps_of(STEP_BYTES);
     refused = !is_large;
     const uintptr_t from = (done + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
     const uintptr_t to = end / PAGE_BYTES * PAGE_BYTES;

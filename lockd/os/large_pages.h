@@ -22,4 +22,9 @@ void large_pages_grow_heap(void);
 /* Returns free memory to the kernel, which takes long if there is much. */
 void large_pages_trim_heap(void);
 
+/* The same, unless the heap is large or the operator has set GLIBC_TUNABLES.  Call this now and
+ * then.  Otherwise each thread's arena keeps the size of its highest peak, and a small replica
+ * seems to leak. */
+void large_pages_trim_small_heap(void);
+
 #endif
