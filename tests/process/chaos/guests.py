@@ -14,6 +14,7 @@ import logging
 import random
 import threading
 import time
+import traceback
 from typing import Any
 
 from chaos.clients import Seat
@@ -33,11 +34,16 @@ class Guest(abc.ABC):
         self.history.touch()
         workload.clients.histories.append(self.history)
         self.successes: list[int] = []  # Their times.
+        self.surprises: list[str] = []  # They fail the run at its end, so that its hours count.
 
     def work(self, stopping: threading.Event) -> None:
         while not stopping.wait(self.random.uniform(0, 1)):
-            if self.call():
-                self.successes.append(time.monotonic_ns())
+            try:
+                if self.call():
+                    self.successes.append(time.monotonic_ns())
+            except AssertionError:
+                self.surprises.append(traceback.format_exc())
+                print(self.surprises[-1], flush=True)
 
     @abc.abstractmethod
     def call(self) -> bool:
@@ -161,14 +167,17 @@ class Visitor(Guest):
             return False
         visitor, file = console.visitor(replica, protection.USER), self.random.choice(FILES)
         try:
-            assert "lockd_nodes" in web.metrics(replica)
+            metrics = web.get(replica, "/metrics")
             page = visitor.get(self.random.choice(self.PAGES), status=None)
             raw = visitor.get(f"/files{file.removeprefix('/ls/local')}?show=raw", status=None)
         except (OSError, http.client.HTTPException):
             return False
+        # While a fault stalls a replica during a move, its stand-in answers.
+        assert (metrics.status == 200 and "\nlockd_nodes " in metrics.text or
+                metrics.status == 503 and "busy moving" in metrics.text), metrics
         assert SECRET.encode() not in page.body, page
         for reply in (page, raw):
             assert reply.status in (200, 403, 404, 503), reply
         if raw.status == 200:
             self.seen.add((file, raw.body.decode()))
-        return page.status == raw.status == 200
+        return metrics.status == page.status == raw.status == 200

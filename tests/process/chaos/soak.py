@@ -109,6 +109,8 @@ class Soak(Languages):
         self.log(f"histories and all logs take {shutil.disk_usage('/run').used >> 20} MiB")
         self._judge_clients()
         self._judge_footprints()
+        for guest in self.guests:
+            assert not guest.surprises, guest.surprises[0]
         return calls
 
     def _judge_clients(self) -> None:
