@@ -211,7 +211,7 @@ static void test_locks_queues_and_sessions_are_complete(void **state)
     for (uint64_t seed = 1; seed <= 6; seed++) {
         struct rng rng = {.state = seed};
         struct heap heap;
-        struct lease_state *l = random_state(&heap, &rng, 50 << seed);
+        struct lease_state *l = random_state(&heap, &rng, 50U << seed);
         const uint32_t steps = seed % 2 == 0 ? 3 : 500;
         struct lease_claim_cursor claim = {0};
         uint64_t lock = 0, session = 0;
