@@ -559,4 +559,10 @@ void inbounds_accept(struct inbounds *all, int fd, const struct address *from)
     ev_timer_start(all->loop, &in->deadline);
     list_push_back(&all->list, &in->at);
     all->count++;
+    /* The listener has awaited the first byte, so a link leaves before the loop polls it.  libev
+     * would only let go of it at its next event, when its thread may be closing it. */
+    begin(in);
+    if (in->fd < 0) {
+        free_inbound(in);
+    }
 }
