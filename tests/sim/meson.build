@@ -36,7 +36,8 @@ simulator_sources = files(
   'group/scaling.c', 'group/tcp.c', 'group/txns.c', 'group/users.c', 'group/watchers.c',
   'group/stewards.c',
   'group/stalls.c',
-  'zookeeper/clients.c', 'zookeeper/connections.c', 'zookeeper/judge.c', 'zookeeper/recipe.c',
+  'zookeeper/clients.c', 'zookeeper/connections.c', 'zookeeper/flood.c', 'zookeeper/import.c',
+  'zookeeper/judge.c', 'zookeeper/multi.c', 'zookeeper/recipe.c', 'zookeeper/rights.c',
   'zookeeper/run.c',
 )
 locksim_exe = executable('locksim', simulator_sources, gateway_sources,

@@ -720,6 +720,7 @@ void replicas_stop(struct world *w)
         drop_backlog(r);
         free(r->backlog);
         service_free(r->service);
+        free(r->limits);
         disk_stop(&r->disk);
         free(r);
         w->replicas[i] = NULL;

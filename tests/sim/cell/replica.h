@@ -13,6 +13,7 @@
 #define TESTS_SIM_CELL_REPLICA_H
 
 #include "lockd/core/forward.h"
+#include "lockd/core/limits.h"
 #include "lockd/core/service.h"
 #include "tests/sim/disk/disk.h"
 #include "tests/sim/world/clock.h"
@@ -37,6 +38,7 @@ struct replica {
 
     uint32_t level; /* That its build supports. */
     struct service *service;
+    struct limits *limits; /* NULL: the plan has no rate limit. */
     struct clock clock;
     struct disk disk;
     uint64_t allocated; /* Bytes that the service has not freed. */

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lockd/core/znode/zookeeper.h"
 #include "tests/sim/cell/build_level.h"
 #include "tests/sim/checks/audit.h"
 #include "tests/sim/checks/damage.h"
@@ -26,6 +27,7 @@ enum {
     PART_BYTES = 400, /* Small, so that snapshots have many parts. */
     MARK_LAG = 8,     /* As in the daemon. */
     CHECK_MS = 5000,
+    BYTES_PER_REQUEST = 300, /* The ratio of the two rate limits. */
 };
 
 /* --------------------------------------------------------------- allocator */
@@ -144,6 +146,19 @@ static void start_service(struct world *w, struct replica *r)
     }
 }
 
+static void start_limits(struct world *w, struct replica *r, bool zookeeper)
+{
+    const uint64_t requests = w->plan.requests_per_second;
+    const struct limits_rule rule = {bytes_of("*", 1), {requests, requests * BYTES_PER_REQUEST}};
+    void *memory = calloc(1, limits_size());
+    assert(memory != NULL);
+    free(r->limits);
+    r->limits = limits_init(memory, &rule, 1);
+    if (zookeeper) {
+        zookeeper_set_limits(r->service, r->limits, ZNODE_PRINCIPAL);
+    }
+}
+
 void replica_load(struct world *w, struct replica *r)
 {
     build_level_set(r->level);
@@ -166,6 +181,9 @@ void replica_load(struct world *w, struct replica *r)
         replay_log(w, r);
     }
     start_service(w, r);
+    if (w->plan.requests_per_second > 0) {
+        start_limits(w, r, config.zookeeper);
+    }
     damage_store(w, r);
 }
 

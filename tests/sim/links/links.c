@@ -115,6 +115,30 @@ static void step_request(struct world *w, struct replica *r, uint64_t link,
     replica_request(w, r, &request);
 }
 
+/* Applies the rate limit, as the daemon's loop does. */
+static bool is_admitted(struct world *w, struct replica *r, uint64_t link,
+                        const struct wire_request *wire, size_t size)
+{
+    const char *principal = agent_principal(w, link_at(w, link)->agent);
+    const struct limits_request request = {.principal = bytes_of(principal, strlen(principal)),
+                                           .client = link,
+                                           .op = wire->method,
+                                           .bytes = size};
+    struct limits_refusal refusal;
+    if (r->limits == NULL || w->healed ||
+        limits_admit(r->limits, replica_now_ms(w, r), &request, &refusal)) {
+        return true;
+    }
+    sometimes(rate_limited);
+    w->links->buffer.size = 0;
+    wire_print_reply(&w->links->buffer, &(struct wire_reply){.id = wire->id,
+                                                             .method = wire->method,
+                                                             .error = WIRE_OVERLOADED,
+                                                             .retry_ms = refusal.retry_ms});
+    link_send_down(w, link);
+    return false;
+}
+
 static void step_lines(struct world *w, struct replica *r, uint64_t link, size_t end)
 {
     const uint64_t run_id = r->run_id;
@@ -141,7 +165,7 @@ static void step_lines(struct world *w, struct replica *r, uint64_t link, size_t
             world_fail(w, "codec", "a client's line is refused: %s (%.*s)", refusal.detail,
                        (int)(line.size > 200 ? 200 : line.size), line.data);
         }
-        if (!odd_answer(w, link, &request)) {
+        if (!odd_answer(w, link, &request) && is_admitted(w, r, link, &request, line.size)) {
             step_request(w, r, link, &request);
         }
         wire_memory_reset(&w->links->memory);

@@ -20,6 +20,9 @@ enum { OLDER_LEVEL_MAX = PAXOS_LEVEL_FORWARDING };
 /* Agents use ephemeral locks in two seeds of seven. */
 enum { ORDERS_OF = 7, ORDERS_FROM = 5 };
 
+/* One seed of eleven has a rate limit. */
+enum { LIMITED_OF = 11, LIMITED_AT = 7 };
+
 /* How often an operator's tool runs.  Few cells have a first administrator, and other cells
  * seldom have a valid list of operators. */
 enum { TOOL_PERCENT = 25, TOOL_WITH_FIRST_ADMIN_PERCENT = 60 };
@@ -222,6 +225,15 @@ void plan_choose_orders(struct plan *plan, uint64_t seed)
     plan->orders = seed % ORDERS_OF >= ORDERS_FROM;
 }
 
+/* Nor are they among these. */
+void plan_choose_rate_limit(struct plan *plan, uint64_t seed)
+{
+    struct rng rng = {.state = seed ^ UINT64_C(0x72617465)};
+    if (plan->faults != 0 && seed % LIMITED_OF == LIMITED_AT) {
+        plan->requests_per_second = between(&rng, 2, 20);
+    }
+}
+
 /* Two seeds of five, which don't include those that cases.c names for a single scenario. */
 struct plan_front plan_draw_front(uint64_t seed)
 {
@@ -291,7 +303,7 @@ const char *plan_describe(const struct plan *plan, char *text, size_t size)
     snprintf(text, size,
              "%u replicas%s, %s leases%s, %u clients; %s; delay %u-%u us, loss %u ppm, "
              "duplicates %u ppm%s%s%s; sync %u-%u us; turn %u us%s%s%s%s%s; cache leases of "
-             "%u ms%s%s%s%s%s%s%s%s; every %u ms:",
+             "%u ms%s%s%s%s%s%s%s%s%s; every %u ms:",
              plan->founders, plan->operate_every_us > 0 ? " and an operator" : "",
              plan->firm ? "firm" : "soft", plan->wild ? ", wild clocks" : "", plan->clients,
              plan->unbounded ? "unbounded: safety only"
@@ -309,6 +321,7 @@ const char *plan_describe(const struct plan *plan, char *text, size_t size)
              plan->few_cached ? ", few cached names" : "",
              plan->rights ? ", changing ACLs" : "", plan->quotas ? ", quotas" : "",
              plan->ends_sessions ? ", ended sessions" : "",
+             plan->requests_per_second > 0 ? ", a rate limit" : "",
              plan->orders ? ", ephemeral locks" : "",
              plan->operators != NULL ? ", an operator's tool" : "",
              plan->old_level > 0 ? ", upgraded"

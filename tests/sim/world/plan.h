@@ -141,6 +141,7 @@ struct plan {
     bool few_cached;          /* A low limit on cached names. */
     bool rights;              /* Agents change ACLs. */
     bool quotas;              /* An operator sets quotas. */
+    uint32_t requests_per_second; /* The rate limit of each principal; 0: there is none. */
     bool first_admin;         /* The cell makes access lists before it serves. */
     bool ends_sessions;       /* An operator ends sessions. */
     bool orders;              /* Agents use ephemeral locks, `parents` and `replace`. */
@@ -190,6 +191,9 @@ void plan_draw_upgrade(struct plan *plan, uint64_t seed);
 
 /* Lets agents of some seeds use what needs PAXOS_LEVEL_EPHEMERAL.  Draws nothing. */
 void plan_choose_orders(struct plan *plan, uint64_t seed);
+
+/* Chooses whether agents meet a rate limit until the faults end. */
+void plan_choose_rate_limit(struct plan *plan, uint64_t seed);
 
 /* Returns the front of a seed, which most seeds lack.  Has its own generator. */
 struct plan_front plan_draw_front(uint64_t seed);

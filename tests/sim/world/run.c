@@ -273,6 +273,7 @@ static void draw(struct world *w, void *context)
         plan_draw_operator(&w->plan, w->seed);
         plan_draw_slow_disk(&w->plan, w->seed);
         plan_choose_orders(&w->plan, w->seed);
+        plan_choose_rate_limit(&w->plan, w->seed);
     }
     if (options->profile == PROFILE_SWARM && !options->full) {
         plan_draw_upgrade(&w->plan, w->seed);

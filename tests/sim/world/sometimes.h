@@ -42,6 +42,7 @@
     X(call_deserted, "a lock, handle or session is dropped while a call about it runs")        \
     X(call_without_memory, "a call is refused because memory is short")                        \
     X(line_garbled, "a byte of an answer is garbled on its way to a client")                   \
+    X(rate_limited, "a rate limit refuses a client's request")                                 \
     X(answer_odd, "a client is answered by something that is no replica of its cell")          \
     X(cancel_too_late, "a cancel arrives after the lock was granted")                          \
     X(limit_met, "an acquire or open reaches a limit of the cell")                             \

@@ -17,6 +17,10 @@
     X(zk_holder_expires, "the session of the lock's holder expires")                               \
     X(zk_expiry_reported, "a client learns that its session has expired")                          \
     X(zk_swept, "the master deletes containers or TTL znodes")                                     \
+    X(zk_read_denied, "an ACL forbids a read")                                                     \
+    X(zk_request_delayed, "a rate limit delays a request")                                         \
+    X(zk_import_order_late, "an order arrives after its import has ended or was replaced")         \
+    X(zk_flood_refused, "the master refuses a part of a native client's flood")                    \
     X(zk_session_refused, "a restored cell refuses a session, because locks are closed")           \
     X(zk_session_after_restore, "... and opens one later")
 

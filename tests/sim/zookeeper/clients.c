@@ -10,7 +10,7 @@ enum {
     TICK_US = 40000,
     REDIAL_US_MAX = 200000,
     BURST_MAX = 40,
-    PACKET_MAX = 8192,
+    PACKET_MAX = 16384,
     SMALL_DATA = 8,
     LARGE_DATA = 5000, /* It is stored in a row of its own. */
     TTL_MS = 700,
@@ -42,8 +42,8 @@ static void write_watches(const struct zoo_client *c, struct writer *w)
     }
 }
 
-static void write_arguments(struct zoo *z, int32_t type, const char *path, int32_t number,
-                            struct writer *w)
+void zoo_write_arguments(struct zoo *z, int32_t type, const char *path, int32_t number,
+                         struct writer *w)
 {
     static const uint8_t data[LARGE_DATA];
     const bool is_large = !z->world.plan.tight && zoo_percent(z, 3);
@@ -56,9 +56,9 @@ static void write_arguments(struct zoo *z, int32_t type, const char *path, int32
         write_u32(w, ZK_MAY_ALL);
         zk_write_id(w, (struct zk_id){ZK_TEXT("world"), ZK_TEXT("anyone")});
         write_u32(w, (uint32_t)number);
-    } else if (zk_is(type, ZK_WRITES)) {
+    } else if (zk_is(type, ZK_WRITES) || type == ZK_CHECK) {
         write_u32(w, (uint32_t)ZK_ANY_VERSION);
-    } else if (type != ZK_SYNC) {
+    } else if (type == ZK_GET_DATA || type == ZK_EXISTS || type == ZK_GET_CHILDREN2) {
         write_u8(w, (uint8_t)number);
     }
     if (type == ZK_CREATE_TTL) {
@@ -90,8 +90,15 @@ struct zoo_request *zoo_send(struct zoo *z, struct zoo_client *c, int32_t type, 
     write_u32(&w, (uint32_t)type);
     if (type == ZK_SET_WATCHES) {
         write_watches(c, &w);
+    } else if (type == ZK_MULTI || type == ZK_MULTI_READ) {
+        zoo_multi_write(z, type, &w);
+    } else if (type == ZK_SET_ACL) {
+        q->readers = zoo_rights_write(z, c, &w);
+    } else if (type == ZK_AUTH) {
+        write_u32(&w, 0);
+        zk_write_id(&w, (struct zk_id){ZK_TEXT("digest"), ZK_TEXT("user:password")});
     } else if (path[0] != '\0') {
-        write_arguments(z, type, path, number, &w);
+        zoo_write_arguments(z, type, path, number, &w);
     }
     assert(!w.failed);
     world_trace(&z->world, WORLD_CLIENT + c->index, "send", "xid %u %s %s", xid,
@@ -99,6 +106,21 @@ struct zoo_request *zoo_send(struct zoo *z, struct zoo_client *c, int32_t type, 
     c->sent_us = z->world.now_us;
     zoo_transmit(z, c->connection, bytes_of(packet, w.size));
     return q;
+}
+
+/* The requests that judge.c passes on to multi.c and rights.c, or checks against the recipe. */
+static void send_special(struct zoo *z, struct zoo_client *c)
+{
+    static const struct {
+        int32_t type, number;
+        const char *path;
+    } choices[] = {{ZK_MULTI, 0, ""},             {ZK_MULTI, 0, ""},
+                   {ZK_MULTI_READ, 0, ""},        {ZK_GET_DATA, 1, ZOO_PAIR},
+                   {ZK_CREATE, 0, ZOO_GUARDED},   {ZK_SET_ACL, 0, ZOO_GUARDED},
+                   {ZK_GET_DATA, 0, ZOO_GUARDED}, {ZK_GET_ACL, 0, ZOO_GUARDED},
+                   {ZK_WHO_AM_I, 0, ""},          {ZK_GET_EPHEMERALS, 0, ZOO_LOCK}};
+    const uint64_t choice = rng_below(&z->rng, sizeof choices / sizeof *choices);
+    zoo_send(z, c, choices[choice].type, choices[choice].path, choices[choice].number);
 }
 
 static void send_any(struct zoo *z, struct zoo_client *c)
@@ -178,6 +200,7 @@ static void receive_handshake(struct zoo *z, struct zoo_client *c, struct reader
     if (c->watches_count > 0) {
         zoo_send(z, c, ZK_SET_WATCHES, "", 0);
     }
+    zoo_send(z, c, ZK_AUTH, "", 0);
 }
 
 static void close_session(struct zoo *z, struct zoo_client *c)
@@ -298,9 +321,12 @@ static void work(struct zoo *z, struct zoo_client *c)
     c->work_us = z->world.now_us +
                  rng_below(&z->rng, is_quiet ? 2 * WORLD_MS * c->timeout_ms : z->think_us_max);
     const bool is_idle = z->connections[c->connection].unanswered == 0;
+    if (!is_idle && z->world.plan.requests_per_second > 0) {
+        return; /* Or its queue would grow without end. */
+    }
     const uint64_t most = is_idle && zoo_percent(z, 15) ? BURST_MAX : 3;
     for (uint64_t count = rng_between(&z->rng, 1, most); count > 0; count--) {
-        send_any(z, c);
+        (zoo_percent(z, 25) ? send_special : send_any)(z, c);
     }
     if (!z->world.healed && zoo_percent(z, 1)) {
         close_session(z, c);
@@ -340,6 +366,6 @@ void zoo_clients_start(struct zoo *z)
         const uint64_t timeout_ms =
             rng_between(&z->rng, ZOOKEEPER_TIMEOUT_MS_MIN, ZOO_TIMEOUT_MS_MAX);
         z->clients[i] = (struct zoo_client){.index = i, .timeout_ms = (uint32_t)timeout_ms};
-        world_at(&z->world, 0, (struct event){.run = on_tick, .a = i});
+        world_at(&z->world, z->world.now_us, (struct event){.run = on_tick, .a = i});
     }
 }

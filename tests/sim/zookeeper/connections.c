@@ -81,6 +81,7 @@ static void close_at_replica(struct zoo *z, uint32_t connection)
 void zoo_on_output(struct world *w, struct replica *r, const struct zookeeper_output *output)
 {
     struct zoo *z = zoo_of(w);
+    sometimes_if(output->limit.report, zk_request_delayed);
     for (uint32_t i = 0; i < output->sends_count; i++) {
         const struct zookeeper_send *send = &output->sends[i];
         const uint32_t connection = (uint32_t)send->client;
@@ -139,8 +140,16 @@ static void on_at_replica(struct world *w, const struct event *event)
         replica_forget(w, r, event->a);
         return;
     }
-    const struct zookeeper_request request = {.client = event->a,
-                                              .packet = bytes_of(packet->bytes, packet->size)};
+    struct zookeeper_request request = {.client = event->a,
+                                        .packet = bytes_of(packet->bytes, packet->size)};
+    struct reader xid = reader_over(request.packet);
+    const int32_t type = k->is_known ? z->requests[read_u32(&xid)].type : ZK_CONNECT;
+    uint8_t identity[2 * ZOO_PATH_MAX];
+    if (type == ZK_CONNECT || type == ZK_AUTH) {
+        struct writer proven = writer_over(identity, sizeof identity);
+        zoo_rights_prove(k->client, type, &proven);
+        request.proven = bytes_of(identity, proven.size);
+    }
     if (k->is_known) {
         sometimes_if(k->session != 0 && z->sessions[k->session].newest > event->a,
                      zk_request_after_move);

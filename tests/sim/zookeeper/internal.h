@@ -6,6 +6,10 @@
  *     connections.c  ordered streams between clients and replicas, and their faults
  *     clients.c      sessions, requests and watches, as in ZooKeeper's Java client
  *     recipe.c       the clients' lock
+ *     multi.c        a pair of znodes that change together
+ *     rights.c       identities, and a znode whose ACL changes
+ *     import.c       an operator's import
+ *     flood.c        native clients that fill the master's backlog
  *     judge.c        compares the replicas' output with the log
  */
 #ifndef TESTS_SIM_ZOOKEEPER_INTERNAL_H
@@ -15,6 +19,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "lease/znode/operator.h"
 #include "lockd/core/znode/zookeeper.h"
 #include "tests/sim/cell/replica.h"
 #include "tests/sim/zookeeper/zookeeper.h"
@@ -27,6 +32,8 @@ enum {
 };
 
 #define ZOO_LOCK "/lock"
+#define ZOO_PAIR "/p"
+#define ZOO_GUARDED "/r"
 
 /* Its xid is its index in zoo.requests, which begins at 1. */
 struct zoo_request {
@@ -37,6 +44,7 @@ struct zoo_request {
     bool watch, is_of_recipe;
     uint32_t writes_before; /* On its connection. */
     int64_t shown_zxid;     /* zoo.shown_zxid when it was sent. */
+    uint32_t readers;       /* ZK_SET_ACL: the clients that it admits, by bit. */
     uint64_t reply_hash;    /* Of a write that has taken effect; otherwise 0. */
 };
 
@@ -66,6 +74,7 @@ struct zoo_session {
 struct zoo_change {
     int64_t zxid;
     enum zk_event event;
+    uint32_t readers; /* See rights.c. */
     char path[ZOO_PATH_MAX];
 };
 
@@ -105,6 +114,26 @@ struct zoo_client {
     struct zoo_recipe recipe;
 };
 
+struct zoo_import {
+    uint64_t id; /* 0: this seed has no import. */
+    enum { IMPORT_BEGINS, IMPORT_ADDS, IMPORT_ENDS, IMPORT_READS, IMPORT_WALKS, IMPORT_DONE } phase;
+    uint32_t node, offset;
+    uint64_t step; /* The tag of the current request. */
+    uint64_t cell_zxid;
+};
+
+/* Its number is its index in zoo_flood.puts. */
+struct zoo_put {
+    uint32_t first; /* The first put of its client. */
+    uint32_t next;  /* Of a first put: no lower one of its client may take effect any more. */
+    bool is_applied, is_answered, is_refused;
+};
+
+struct zoo_flood {
+    struct zoo_put *puts;
+    uint32_t count;
+};
+
 struct zoo {
     struct world world; /* First, for zoo_of(). */
     struct rng rng;     /* For clients and their connections. */
@@ -113,7 +142,7 @@ struct zoo {
     uint32_t think_us_max;
     uint32_t trouble_every_us; /* Between faults of connections; 0: there are none. */
     uint64_t late_ends_until_us; /* Until then, the end of each connection stalls. */
-    bool has_restore;
+    bool has_restore, has_import, has_flood;
     bool is_settled;  /* No connection may end. */
     bool is_quitting; /* The clients close their sessions. */
 
@@ -130,6 +159,9 @@ struct zoo {
     uint64_t cell_id;
     uint32_t masters, answered;
     int64_t shown_zxid; /* The highest in any reply. */
+
+    struct zoo_import import;
+    struct zoo_flood flood;
 
     struct disk backup;
     uint32_t backup_changes; /* `changes_count` at the backup. */
@@ -171,6 +203,8 @@ void zoo_client_disconnect(struct zoo *z, struct zoo_client *c, const char *reas
  * next request. */
 struct zoo_request *zoo_send(struct zoo *z, struct zoo_client *c, int32_t type, const char *path,
                              int32_t number);
+void zoo_write_arguments(struct zoo *z, int32_t type, const char *path, int32_t number,
+                         struct writer *w);
 
 /* ---------------------------------------------------------------- recipe.c */
 
@@ -179,7 +213,42 @@ void zoo_recipe_reply(struct zoo *z, struct zoo_client *c, enum zk_error error, 
 void zoo_recipe_event(struct zoo_client *c, const char *path);
 void zoo_recipe_disconnected(struct zoo_client *c);
 
+/* ----------------------------------------------------------------- multi.c */
+
+/* `type` is ZK_MULTI or ZK_MULTI_READ.  The results are those of the latter. */
+void zoo_multi_write(struct zoo *z, int32_t type, struct writer *w);
+void zoo_multi_judge(struct zoo *z, int64_t zxid, struct reader results);
+
+/* ---------------------------------------------------------------- rights.c */
+
+/* Writes the identity that the client's ZK_CONNECT or ZK_AUTH proves. */
+void zoo_rights_prove(uint32_t client, int32_t type, struct writer *w);
+
+/* Writes the arguments of a ZK_SET_ACL, and returns its `readers`. */
+uint32_t zoo_rights_write(struct zoo *z, const struct zoo_client *c, struct writer *w);
+void zoo_rights_applied(struct zoo *z, const struct zoo_request *q, struct bytes reply);
+
+/* Checks the error of a read of ZOO_GUARDED.  False: it was rightly denied. */
+bool zoo_rights_judge(struct zoo *z, uint32_t client, int64_t zxid, enum zk_error error);
+
+/* ---------------------------------------------------------------- import.c */
+
+/* Starts the clients as soon as the import has begun. */
+void zoo_import_start(struct zoo *z);
+void zoo_import_read_again(struct zoo *z); /* Call it in the phase IMPORT_DONE. */
+void zoo_import_reply(struct zoo *z, const struct service_reply *reply);
+
+/* ----------------------------------------------------------------- flood.c */
+
+void zoo_flood_start(struct zoo *z);
+void zoo_flood_applied(struct zoo *z, struct bytes content); /* Of a put. */
+void zoo_flood_reply(struct zoo *z, const struct service_reply *reply);
+
 /* ----------------------------------------------------------------- judge.c */
+
+/* The result is valid until the next change. */
+struct zoo_change *zoo_note_change(struct zoo *z, int64_t zxid, enum zk_event event,
+                                   struct bytes path);
 
 /* Takes over the state, and frees the former one. */
 void zoo_judge_adopt(struct zoo *z, struct lease_state *state);

@@ -18,14 +18,20 @@ uint64_t zoo_reliance_us(uint32_t timeout_ms)
 
 /* ----------------------------------------------------------------- changes */
 
-static void on_change(void *zoo, const struct znode_change *change)
+struct zoo_change *zoo_note_change(struct zoo *z, int64_t zxid, enum zk_event event,
+                                   struct bytes path)
 {
-    struct zoo *z = zoo;
     z->changes = zoo_grow(z->changes, z->changes_count, sizeof *z->changes);
     struct zoo_change *kept = &z->changes[z->changes_count++];
-    *kept = (struct zoo_change){.zxid = change->zxid, .event = change->event};
-    assert(change->path.size < sizeof kept->path);
-    memcpy(kept->path, change->path.data, change->path.size);
+    *kept = (struct zoo_change){.zxid = zxid, .event = event};
+    assert(path.size < sizeof kept->path);
+    memcpy(kept->path, path.data, path.size);
+    return kept;
+}
+
+static void on_change(void *zoo, const struct znode_change *change)
+{
+    zoo_note_change(zoo, change->zxid, change->event, change->path);
 }
 
 const struct zoo_change *zoo_last_change(const struct zoo *z, const char *path,
@@ -70,6 +76,9 @@ static void judge_write(struct zoo *z, const struct lease_command *command,
                      !z->connections[current].is_closed,
                  zk_handshake_awaits_write);
     q->reply_hash = hash64(result->znode_reply.data, result->znode_reply.size);
+    if (q->type == ZK_SET_ACL) {
+        zoo_rights_applied(z, q, result->znode_reply);
+    }
 }
 
 static void judge_expiry(struct zoo *z, uint64_t id)
@@ -96,12 +105,19 @@ static void on_command(void *zoo, const struct lease_at *at, const struct lease_
     }
     if (command->type == LEASE_CMD_ZNODE && command->target.session != 0) {
         judge_write(z, command, result);
+    } else if (command->type == LEASE_CMD_PUT) {
+        zoo_flood_applied(z, command->content);
     } else if (command->type == LEASE_CMD_SESSION_EXPIRE && result->rc == LEASE_OK) {
         judge_expiry(z, command->target.session);
     } else if (command->type == LEASE_CMD_SESSION_OPEN && lease_closed_ms(z->state) != 0) {
         world_fail(&z->world, "zk-restore", "a session opens while locks are closed");
+    } else if (command->type == LEASE_CMD_SESSION_OPEN && result->rc == LEASE_OK &&
+               znode_counts(z->state).is_importing) {
+        world_fail(&z->world, "zk-import", "a session opens during an import");
     }
-    sometimes_if(command->type == LEASE_CMD_ZNODE && command->target.session == 0, zk_swept);
+    sometimes_if(command->type == LEASE_CMD_ZNODE && command->target.session == 0 &&
+                     !znode_order_is_import(command->packet),
+                 zk_swept);
 }
 
 void zoo_judge_adopt(struct zoo *z, struct lease_state *state)
@@ -210,10 +226,21 @@ static void judge_results(struct zoo *z, uint32_t xid, int64_t zxid, enum zk_err
 {
     const struct zoo_request *q = &z->requests[xid];
     const struct zoo_connection *k = &z->connections[q->connection];
+    struct reader results = reader_over(packet);
+    (void)read_raw(&results, ZK_REPLY_HEAD);
     bool is_right = error == ZK_OK;
     if (zk_is(q->type, ZK_WRITES)) {
         is_right = q->reply_hash == hash64(packet.data, packet.size);
-    } else if (q->type == ZK_GET_DATA || q->type == ZK_EXISTS || q->type == ZK_GET_CHILDREN2) {
+    } else if (q->type == ZK_MULTI_READ) {
+        zoo_multi_judge(z, zxid, results);
+    } else if (q->type == ZK_WHO_AM_I) {
+        is_right = read_u32(&results) == 2; /* The address and the digest. */
+    } else if (q->type == ZK_GET_EPHEMERALS) {
+        is_right = read_u32(&results) <= 1 && !results.failed; /* The recipe's znode. */
+    } else if (q->type == ZK_GET_DATA && strcmp(q->path, ZOO_GUARDED) == 0) {
+        is_right =
+            !zoo_rights_judge(z, k->client, zxid, error) || shows_state(z, q, zxid, error, packet);
+    } else if (q->path[0] != '\0' && q->type != ZK_SYNC) {
         is_right = shows_state(z, q, zxid, error, packet);
     }
     if (!is_right || zxid < k->zxid) {

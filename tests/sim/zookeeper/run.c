@@ -13,6 +13,11 @@ enum {
     REVISION_BITS = 21, /* As in lockd/boot/recover.c. */
     CLOSED_MS = ZOO_TIMEOUT_MS_MAX,
     RESTORE_PERCENT = 20,
+    IMPORT_PERCENT = 20,
+    LIMITED_PERCENT = 20,
+    FLOOD_PERCENT = 10,
+    FLOOD_QUEUE = 4096, /* Commands, and KiB. */
+    FLOOD_HISTORY_BYTES = 2000, /* Keeps snapshots short. */
     POLL_US = 50000,
     FAULTS_LINGER_S = 15, /* Stalled connections, and the sessions that expire with them. */
     WITHIN_S = 60,
@@ -49,6 +54,9 @@ static void draw(struct zoo *z, enum plan_profile profile)
     plan->keepalives_busy = 0;
     plan->clients = z->clients_count = (uint32_t)rng_between(&z->rng, 2, ZOO_CLIENTS_MAX);
     z->think_us_max = (uint32_t)rng_between(&z->rng, 200000, 1500000);
+    if (zoo_percent(z, LIMITED_PERCENT)) {
+        plan->requests_per_second = (uint32_t)rng_between(&z->rng, 30, 100);
+    }
     if (profile != PROFILE_SWARM) {
         return;
     }
@@ -58,6 +66,9 @@ static void draw(struct zoo *z, enum plan_profile profile)
     plan->fault_every_us = (uint32_t)rng_between(&z->rng, 1500000, 8000000);
     z->trouble_every_us = zoo_percent(z, 25) ? 0 : (uint32_t)rng_between(&z->rng, 500000, 4000000);
     z->has_restore = zoo_percent(z, RESTORE_PERCENT);
+    z->has_import = !z->has_restore && zoo_percent(z, IMPORT_PERCENT);
+    z->has_flood = !plan->tight && zoo_percent(z, FLOOD_PERCENT);
+    plan->history_bytes = z->has_flood ? FLOOD_HISTORY_BYTES : plan->history_bytes;
 }
 
 static void configure(struct world *w, struct service_config *config)
@@ -65,6 +76,16 @@ static void configure(struct world *w, struct service_config *config)
     config->zookeeper = true;
     config->observe = zoo_judge_entry;
     config->observe_context = w;
+    if (zoo_of(w)->has_flood) {
+        config->queue_commands_max = FLOOD_QUEUE;
+        config->queue_bytes_max = FLOOD_QUEUE * 1024;
+    }
+}
+
+static void on_reply(struct world *w, struct replica *r, const struct service_reply *reply)
+{
+    (void)r;
+    (reply->op == OP_NODE_PUT ? zoo_flood_reply : zoo_import_reply)(zoo_of(w), reply);
 }
 
 /* ----------------------------------------------------------------- restore */
@@ -165,6 +186,9 @@ static void run_with_faults(struct zoo *z, uint64_t for_us)
 {
     nemesis_start(&z->world);
     zoo_trouble_start(z);
+    if (z->has_flood) {
+        zoo_flood_start(z);
+    }
     run_for(z, for_us / 3);
     if (z->has_restore && lease_position(z->state).slot > 0) {
         store_state(z->state, &z->backup);
@@ -199,6 +223,11 @@ static const char *lock_missing(struct zoo *z)
     return NULL;
 }
 
+static const char *import_missing(struct zoo *z)
+{
+    return z->has_import && z->import.phase != IMPORT_DONE ? "the import hasn't ended" : NULL;
+}
+
 static const char *leftovers(struct zoo *z)
 {
     const struct replica *master = replica_master(&z->world);
@@ -227,6 +256,11 @@ static void live(struct zoo *z, const struct run_options *options)
         z->clients[i].recipe.grants = 0;
     }
     run_while(z, lock_missing);
+    run_while(z, import_missing);
+    if (z->has_import) { /* All late orders have arrived by now. */
+        zoo_import_read_again(z);
+        run_while(z, import_missing);
+    }
     z->is_quitting = true;
     run_while(z, leftovers);
     for (uint32_t i = 0; i < z->world.plan.replicas; i++) {
@@ -246,7 +280,7 @@ static void start(struct zoo *z)
     zoo_judge_adopt(z, world_new_state(&z->world));
     net_start(&z->world);
     replicas_start(&z->world);
-    zoo_clients_start(z);
+    (z->has_import ? zoo_import_start : zoo_clients_start)(z);
 }
 
 static void stop(struct zoo *z)
@@ -256,6 +290,7 @@ static void stop(struct zoo *z)
     world_free(&z->world);
     lease_free(z->state);
     disk_copy_free(&z->backup);
+    free(z->flood.puts);
     free(z->connections);
     free(z->requests);
     free(z->sessions);
@@ -279,7 +314,8 @@ static void report(const struct zoo *z, struct run_result *ret_result)
 
 void zoo_run_seed(uint64_t seed, const struct run_options *options, struct run_result *ret_result)
 {
-    static const struct world_hooks hooks = {.configure = configure, .zookeeper = zoo_on_output};
+    static const struct world_hooks hooks = {
+        .configure = configure, .reply = on_reply, .zookeeper = zoo_on_output};
     static struct zoo zoo; /* Static, so that it is valid after longjmp(). */
     struct zoo *z = &zoo;
     *ret_result = (struct run_result){.good = false};

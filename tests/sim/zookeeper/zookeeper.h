@@ -13,11 +13,15 @@
  *     zk-lease     A session lives for two thirds of its timeout after each reply.
  *     zk-lock      The lock recipe never has two holders, and leaves no znode behind.
  *     zk-expiry    Only a session that has ended is reported as expired.  None is substituted.
+ *     zk-multi     A multi takes effect as a whole, or leaves no trace.
+ *     zk-acl       A read succeeds exactly if the ACL at its zxid admits the client.
+ *     zk-import    An import yields its source, whatever arrives late, and admits no session.
  *     zk-restore   A restored cell has higher zxids, and opens no session while locks are closed.
+ *     flood        A native client's puts take effect in their order, unless they are refused.
  *     liveness     After the faults, each client gets the lock and keeps its connection.  In the
  *                  end the master has no session, request or watch left.
  *
- * Not simulated: forwarding, ACLs, persistent watches, wild clocks and changes of the members.
+ * Not simulated: forwarding, persistent watches, wild clocks and changes of the members.
  */
 #ifndef TESTS_SIM_ZOOKEEPER_ZOOKEEPER_H
 #define TESTS_SIM_ZOOKEEPER_ZOOKEEPER_H
