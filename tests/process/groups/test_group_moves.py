@@ -19,7 +19,7 @@ from harness.phases import stop_at
 from harness.protection import ADMIN
 from harness.rpc import RpcError, parse_address
 from harness.sessions import Session
-from harness.tap import case, main, wait_for
+from harness.tap import PATIENCE, case, main, wait_for
 from harness.web import get
 
 TRY_AGAIN = 75
@@ -60,7 +60,8 @@ def _() -> None:
     with Group("east", "west") as group:
         form(group)
         top = directory_in(group, group["west"], FILES)
-        with lockctl(group.root, "lock", "--lease", "6s", f"{top}/0") as holder:
+        lease = f"{6 * PATIENCE}s"  # lockctl gives the lock up if the cell stalls for longer.
+        with lockctl(group.root, "lock", "--lease", lease, f"{top}/0") as holder:
             holder.stdout.readline()
             text = refusal(group, "remove", "west")
             assert f"with {FILES + 1} nodes and 9 MiB" in text, text
