@@ -215,8 +215,10 @@ void zoo_recipe_disconnected(struct zoo_client *c);
 
 /* ----------------------------------------------------------------- multi.c */
 
-/* `type` is ZK_MULTI or ZK_MULTI_READ.  The results are those of the latter. */
+/* Writes the operations of a ZK_MULTI or a ZK_MULTI_READ. */
 void zoo_multi_write(struct zoo *z, int32_t type, struct writer *w);
+
+/* Checks the results of a ZK_MULTI_READ. */
 void zoo_multi_judge(struct zoo *z, int64_t zxid, struct reader results);
 
 /* ---------------------------------------------------------------- rights.c */

@@ -25,7 +25,7 @@ enum {
     SMALL_HEAP = 16 * 1024 * 1024, /* More than this test uses before. */
 };
 
-/* Returns false with another malloc() than glibc's, such as that of AddressSanitizer. */
+/* Returns false if malloc() isn't glibc's, for example under AddressSanitizer. */
 static bool has_usual_heap(void)
 {
     void *volatile block = malloc(100000);
