@@ -20,10 +20,13 @@
 #include <string.h>
 #include <unistd.h>
 
+enum { PEEK_EVERY_MS = 20 };
+
 struct inbound {
     struct list at;
     struct inbounds *all;
-    ev_io io;
+    ev_io io;          /* Started after the first byte; see await_first_byte(). */
+    ev_timer peek;     /* Until the first byte. */
     ev_timer deadline; /* For the hello. */
     int fd;            /* -1: closed, to be freed. */
     bool begun;        /* Its first byte has shown whether it uses TLS. */
@@ -68,6 +71,7 @@ static void end_inbound(struct inbound *in, enum trace_level level, const char *
                 trace_number("replica", in->peer), trace_text("from", in->from),
                 trace_text("reason", reason));
     ev_io_stop(in->all->loop, &in->io);
+    ev_timer_stop(in->all->loop, &in->peek);
     ev_timer_stop(in->all->loop, &in->deadline);
     close(in->fd);
     in->fd = -1;
@@ -357,9 +361,9 @@ static void take_sealed(struct inbound *in, size_t size)
 }
 
 /* Receives into `at`, and reports the end of the connection.  Returns the number of bytes. */
-static size_t receive(struct inbound *in, void *at, size_t room)
+static size_t receive(struct inbound *in, void *at, size_t room, int flags)
 {
-    const ssize_t got = recv(in->fd, at, room, MSG_DONTWAIT);
+    const ssize_t got = recv(in->fd, at, room, flags | MSG_DONTWAIT);
     if (got == 0) {
         end_inbound(in, TRACE_INFO, "end of input");
     } else if (got < 0 && errno != EAGAIN && errno != EWOULDBLOCK && errno != EINTR) {
@@ -371,7 +375,7 @@ static size_t receive(struct inbound *in, void *at, size_t room)
 static void take_plain(struct inbound *in)
 {
     assert(in->size < in->capacity);
-    const size_t got = receive(in, in->data + in->size, in->capacity - in->size);
+    const size_t got = receive(in, in->data + in->size, in->capacity - in->size, /* flags= */ 0);
     if (got > 0) {
         in->size += got;
         process_input(in, clock_boottime_ms()); /* See take_content(). */
@@ -383,8 +387,7 @@ static void pass_on_link(struct inbound *in, struct tls_context *context)
     const struct inbound_handler *handler = &in->all->handler;
     const int fd = in->fd;
     uint8_t first = 0;
-    if (receive(in, &first, 1) == 1) {
-        ev_io_stop(in->all->loop, &in->io);
+    if (receive(in, &first, 1, /* flags= */ 0) == 1) {
         ev_timer_stop(in->all->loop, &in->deadline);
         in->fd = -1;
         handler->link(handler->context, fd, &in->address, context);
@@ -392,14 +395,10 @@ static void pass_on_link(struct inbound *in, struct tls_context *context)
 }
 
 /* Decides by the first byte what the connection is for, and whether it uses TLS. */
-static void begin(struct inbound *in)
+static void begin(struct inbound *in, uint8_t first)
 {
     struct inbounds *all = in->all;
     struct tls_context *context = all->handler.certificates(all->handler.context);
-    uint8_t first = 0;
-    if (recv(in->fd, &first, 1, MSG_PEEK | MSG_DONTWAIT) != 1) {
-        return; /* The next read reports why. */
-    }
     in->begun = true;
     if (first != TLS_FIRST_BYTE && first != HELLO_LINK_TLS) {
         if (all->tls_only) {
@@ -427,23 +426,45 @@ static void begin(struct inbound *in)
     }
 }
 
+/* The loop must never poll a link.  libev removes a stopped descriptor from its epoll set only at
+ * the next event, when the link's thread may be closing it.  The listener awaits the first byte, so
+ * few connections need the timer. */
+static void await_first_byte(struct inbound *in)
+{
+    uint8_t first = 0;
+    if (receive(in, &first, 1, MSG_PEEK) == 1) {
+        ev_timer_stop(in->all->loop, &in->peek);
+        begin(in, first);
+    }
+    if (in->fd < 0) {
+        free_inbound(in);
+    } else if (in->begun) {
+        ev_io_start(in->all->loop, &in->io);
+    } else {
+        ev_timer_again(in->all->loop, &in->peek);
+    }
+}
+
+static void on_peek(struct ev_loop *loop, ev_timer *timer, int events)
+{
+    (void)loop;
+    (void)events;
+    await_first_byte(timer->data);
+}
+
 static void on_readable(struct ev_loop *loop, ev_io *io, int events)
 {
     (void)loop;
     (void)events;
     struct inbound *in = io->data;
-    if (!in->begun) {
-        begin(in);
-    }
-    if (in->fd >= 0 && in->tls != NULL) {
+    if (in->tls != NULL) {
         const bool in_handshake = tls_stream_state(in->tls) == TLS_HANDSHAKING;
-        const size_t got =
-            receive(in, in->all->sealed,
-                    in_handshake ? (size_t)HANDSHAKE_STEP_BYTES_MAX : INBOUND_READ_SIZE);
+        const size_t room = in_handshake ? (size_t)HANDSHAKE_STEP_BYTES_MAX : INBOUND_READ_SIZE;
+        const size_t got = receive(in, in->all->sealed, room, /* flags= */ 0);
         if (got > 0) {
             take_sealed(in, got);
         }
-    } else if (in->fd >= 0 && reserve_frame(in)) {
+    } else if (reserve_frame(in)) {
         take_plain(in);
     }
     if (in->fd < 0) {
@@ -553,16 +574,12 @@ void inbounds_accept(struct inbounds *all, int fd, const struct address *from)
     ev_io_init(&in->io, on_readable, fd, EV_READ);
     ev_set_priority(&in->io, 1); /* Handled before clients. */
     ev_timer_init(&in->deadline, on_deadline, INBOUND_HELLO_MS / 1000.0, 0.0);
+    ev_timer_init(&in->peek, on_peek, 0.0, PEEK_EVERY_MS / 1000.0);
     in->io.data = in;
+    in->peek.data = in;
     in->deadline.data = in;
-    ev_io_start(all->loop, &in->io);
     ev_timer_start(all->loop, &in->deadline);
     list_push_back(&all->list, &in->at);
     all->count++;
-    /* The listener has awaited the first byte, so a link leaves before the loop polls it.  libev
-     * would only let go of it at its next event, when its thread may be closing it. */
-    begin(in);
-    if (in->fd < 0) {
-        free_inbound(in);
-    }
+    await_first_byte(in);
 }

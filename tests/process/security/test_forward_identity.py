@@ -250,6 +250,39 @@ def _():
         assert answers == {b"#accepted\n"}, answers
 
 
+def inode_at(replica, link):
+    """The inode of the replica's end of a connection; 0 until the replica has accepted it."""
+    ports = [f":{address[1]:04X}" for address in (link.getpeername(), link.getsockname())]
+    lines = pathlib.Path(f"/proc/{replica.process.pid}/net/tcp").read_text().splitlines()
+    return max((int(fields[9]) for fields in map(str.split, lines[1:])
+                if [fields[1][-5:], fields[2][-5:]] == ports), default=0)
+
+
+def polled_inodes(replica):
+    """The inodes in all epoll sets of the replica."""
+    inodes = set()
+    for path in pathlib.Path(f"/proc/{replica.process.pid}/fdinfo").iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            found = re.findall(r"^tfd:.* ino:(\w+)", path.read_text(), re.MULTILINE)
+            inodes.update(int(inode, 16) for inode in found)
+    return inodes
+
+
+@case("a link that is accepted before its first byte is served, but the main loop doesn't poll it")
+def _():
+    with Cell(plain=True, principals=("ops",), **FIRM) as cell:
+        master, follower = start(cell)
+        line = origin(follower.number, master.number, identity_of(follower, master),
+                      principal="ops")
+        with socket.create_connection(parse_address(master.peer), PATIENCE * 10) as link:
+            inode = wait_for("the kernel to stop waiting", lambda: inode_at(master, link), 20)
+            master.wait_idle()
+            polled = polled_inodes(master)
+            assert polled and inode not in polled
+            link.sendall(b"F" + line)
+            assert link.makefile("rb").readline() == b"#accepted\n"
+
+
 @case("a plain peer port serves only a member's links, and none that needs privacy")
 def _():
     with Cell(plain=True, principals=("ops",), **FIRM) as cell:
