@@ -7,20 +7,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/sim/agents/callbacks.h"
 #include "tests/sim/checks/audit.h"
 #include "tests/sim/clients/workload.h"
 #include "tests/sim/faults/fail_alloc.h"
 #include "tests/sim/world/sometimes.h"
 
 enum {
-    SETTLE_MAX = 100000,       /* Requests and events of an engine without time passing. */
     DOWNTIME_US_MAX = 3000000, /* Before a killed process starts again. */
     JUMP_MS_MAX = 100000,      /* Of the time of day. */
     STARVED_AT_MAX = 5,        /* Which allocation of a call fails, at most. */
 };
 
-static void on_tick(struct world *w, const struct event *event);
 static void on_thaw(struct world *w, const struct event *event);
 
 uint64_t agent_stopped_until_us(const struct world *w, uint32_t agent)
@@ -44,31 +41,25 @@ void agent_start(struct world *w, uint32_t agent)
     struct agent *a = &w->agents->all[agent];
     struct rng *rng = &w->agents->rng;
     char endpoints[PLAN_REPLICAS_MAX * 8] = "";
+    const uint32_t first = w->plan.nearby ? w->plan.founders : 0;
     for (uint32_t i = 0, at = 0; i < w->plan.replicas; i++) {
         at += (uint32_t)snprintf(endpoints + at, sizeof endpoints - at, "%sr%u:1",
-                                 i == 0 ? "" : ",", i + 1);
+                                 i == 0 ? "" : ",", (first + i) % w->plan.replicas + 1);
     }
     const bool is_behind = plan_is_behind(&w->plan.front, agent);
     const struct engine_config config = {.endpoints = is_behind ? LINKS_FRONT : endpoints,
                                          .label = "sim",
                                          .drift_ppm = PLAN_DRIFT_PPM,
                                          .connect_ms = 1000,
+                                         .tls = w->plan.tls,
+                                         .log = w->plan.inquiries ? agent_logged : NULL,
+                                         .log_context = (void *)(uintptr_t)agent,
                                          .seed = rng_next(rng)};
     const enum lockd_rc rc = engine_new(&config, &a->engine);
     assert(rc == LOCKD_OK);
     (void)rc;
     a->timer_us = WORLD_NEVER;
     a->only_watches = agent > 0 && chance_percent(rng, 20);
-}
-
-static void hang_up(struct world *w, struct agent *a)
-{
-    if (a->link != 0) {
-        link_close(w, a->link);
-    }
-    a->link = 0;
-    a->engine_link = 0;
-    a->connected = false;
 }
 
 void agent_kill(struct world *w, uint32_t agent)
@@ -81,7 +72,7 @@ void agent_kill(struct world *w, uint32_t agent)
     memset(a->seats, 0, sizeof a->seats);
     memset(a->watches, 0, sizeof a->watches);
     memset(a->observers, 0, sizeof a->observers);
-    hang_up(w, a);
+    agent_hang_up(w, a);
     engine_free(a->engine);
     a->engine = NULL;
     a->run_id++;
@@ -94,7 +85,11 @@ static void act(struct world *w, uint32_t agent)
 {
     struct agents *all = w->agents;
     const uint64_t what = rng_below(&all->rng, 100);
-    if (what < 10) {
+    if (w->plan.inquiries && chance_percent(&all->rng, 15)) {
+        inquiry_use(w, agent);
+    } else if (w->plan.nearby && chance_percent(&all->rng, 20)) {
+        read_use(w, agent, /* seat= */ 0);
+    } else if (what < 10) {
         agent_watch_use(w, agent, (uint32_t)rng_below(&all->rng, AGENT_WATCHES));
     } else if (what < 13) {
         agent_observer_use(w, agent, (uint32_t)rng_below(&all->rng, AGENT_OBSERVERS));
@@ -165,99 +160,6 @@ static void on_think(struct world *w, const struct event *event)
         wait_us = rng_below(&all->rng, DOWNTIME_US_MAX);
     }
     world_at(w, w->now_us + wait_us, *event);
-}
-
-/* ------------------------------------------------------------ driving an engine */
-
-/* Does the next thing that the engine requests.  Returns false if nothing was left. */
-static bool carry_out_request(struct world *w, uint32_t agent)
-{
-    struct agent *a = &w->agents->all[agent];
-    const struct engine_request *request = engine_request(a->engine);
-    if (request->link != a->engine_link) {
-        hang_up(w, a);
-        a->engine_link = request->link;
-        if (request->link != 0) {
-            a->link = link_dial(w, agent, request->link, request->address);
-        }
-        return true;
-    }
-    if (a->connected && request->output.size > 0) {
-        const size_t size = link_room(w, a->link, request->output.size);
-        link_send(w, a->link, request->output.data, size);
-        engine_sent(a->engine, agent_now_ms(w, a), a->engine_link, size);
-        return true;
-    }
-    return false;
-}
-
-void agent_settle(struct world *w, uint32_t agent)
-{
-    struct agent *a = &w->agents->all[agent];
-    for (uint32_t i = 0;
-         carry_out_request(w, agent) || callbacks_run_next(w->agents->all[agent].engine); i++) {
-        if (i == SETTLE_MAX) {
-            world_fail(w, "bounded", "the engine of agent %u never runs out of work", agent);
-        }
-    }
-    engine_check(a->engine);
-    agent_watches_check(w, agent);
-    const uint64_t wake_at_ms = engine_request(a->engine)->wake_at_ms;
-    if (wake_at_ms != ENGINE_NEVER) {
-        const uint64_t at_us = clock_when_us(&a->clock, w->now_us, wake_at_ms);
-        if (at_us < a->timer_us) {
-            a->timer_us = at_us;
-            world_at(w, at_us, (struct event){.run = on_tick, .a = agent, .b = a->run_id});
-        }
-    }
-}
-
-static void on_tick(struct world *w, const struct event *event)
-{
-    const uint32_t agent = (uint32_t)event->a;
-    struct agent *a = &w->agents->all[agent];
-    if (a->engine == NULL || event->b != a->run_id || a->timer_us > w->now_us) {
-        return;
-    }
-    if (agent_stopped_until_us(w, agent) != 0) {
-        a->timer_us = a->stopped_until_us;
-        world_at(w, a->stopped_until_us, *event);
-        return;
-    }
-    a->timer_us = WORLD_NEVER;
-    engine_tick(a->engine, agent_now_ms(w, a));
-    agent_settle(w, agent);
-    calls_check_late(w, agent);
-}
-
-void agent_connected(struct world *w, uint32_t agent, uint64_t number)
-{
-    struct agent *a = &w->agents->all[agent];
-    assert(a->engine_link == number);
-    a->connected = true;
-    engine_connected(a->engine, agent_now_ms(w, a), number);
-    agent_settle(w, agent);
-}
-
-void agent_lost(struct world *w, uint32_t agent, uint64_t number, const char *why)
-{
-    struct agent *a = &w->agents->all[agent];
-    assert(a->engine_link == number);
-    hang_up(w, a);
-    a->engine_link = number; /* Until the engine requests another. */
-    engine_lost(a->engine, agent_now_ms(w, a), number, why);
-    agent_settle(w, agent);
-}
-
-void agent_received(struct world *w, uint32_t agent, uint64_t number, const void *data,
-                    size_t size)
-{
-    struct agent *a = &w->agents->all[agent];
-    assert(a->engine_link == number);
-    agents_starve(w);
-    engine_received(a->engine, agent_now_ms(w, a), number, data, size);
-    (void)starve_end();
-    agent_settle(w, agent);
 }
 
 /* ----------------------------------------- what clients assume to be valid */
@@ -361,8 +263,7 @@ void agents_heal(struct world *w)
         struct agent *a = &w->agents->all[i];
         clock_freeze(&a->clock, w->now_us, /* frozen= */ false);
         a->clock.rate_ppm = 0;
-        a->timer_us = w->now_us; /* It was set at the old rate. */
-        world_at(w, w->now_us, (struct event){.run = on_tick, .a = i, .b = a->run_id});
+        agent_tick_at(w, i, w->now_us); /* The timer was set at the old rate. */
     }
 }
 

@@ -3,7 +3,7 @@
  * agents.h -- clients with sessions, on the real client engine.
  *
  * An agent is a client process.  It has one engine, a clock that runs a little fast or
- * slow, one connection at a time (links.h), and some seats.
+ * slow, a connection (links.h), perhaps a second one to a nearby read replica, and some seats.
  *
  * A seat is one thread's place for a session.  It opens a session, acquires locks that
  * all agents share, campaigns in elections, opens ephemeral files and directories, and
@@ -11,7 +11,8 @@
  * stopped or killed before it does.  The process also watches nodes and observes
  * elections.
  *
- *     agents.c   starts, stops and kills processes, and drives their engines
+ *     agents.c   starts, stops and kills processes
+ *     driver.c   gives their engines connections and timers
  *     calls.c    checks how each call of the library ends
  *     seats.c    sessions, locks, elections and files
  *     claims.c   checks that the cell holds no lock that its client gave up
@@ -19,6 +20,7 @@
  *     handles.c   handles
  *     watches.c    watches and observers
  *     reads.c    reads at all levels, and session caches
+ *     inquiries.c  leaders and the cell's health
  *     writes.c   writes with options, and transactions
  *     orders.c   ephemeral locks, `parents` and `replace`
  *     acls.c   ACLs
@@ -115,10 +117,14 @@ uint32_t agents_granted_since_heal(const struct world *w);
 
 /* ----------------------------------------------------- called by the links */
 
-void agent_connected(struct world *w, uint32_t agent, uint64_t number);
-void agent_lost(struct world *w, uint32_t agent, uint64_t number, const char *why);
-void agent_received(struct world *w, uint32_t agent, uint64_t number, const void *data,
-                    size_t size);
+void agent_accepted(struct world *w, uint32_t agent, uint64_t link);
+void agent_connected(struct world *w, uint32_t agent, uint64_t link);
+void agent_lost(struct world *w, uint32_t agent, uint64_t link, const char *why);
+void agent_refused(struct world *w, uint32_t agent, uint64_t link, const char *why);
+void agent_received(struct world *w, uint32_t agent, uint64_t link, const void *data, size_t size);
+
+/* Checks the leader in a replica's reply to a get, which the engine doesn't pass on. */
+void inquiry_check_leader(struct world *w, struct bytes path, const struct service_reply *reply);
 
 /* What was true when a replica received a request of the tool. */
 struct tool_request {

@@ -101,6 +101,7 @@ enum call_kind {
     CALL_RIGHTS,
     CALL_WRITE, /* With options. */
     CALL_COMMIT,
+    CALL_INQUIRY,
 };
 
 /* One call of the library, which must end exactly once. */
@@ -146,13 +147,20 @@ struct acknowledged {
     struct history_index index;
 };
 
+/* The connections of the entry engine and of its only possible subengine. */
+enum { CONNECTION_MAIN, CONNECTION_NEARBY, CONNECTIONS };
+
+struct agent_connection {
+    uint64_t link;        /* Its number in links.h; 0: none. */
+    uint64_t engine_link; /* The engine's number of it; 0: none. */
+    bool connected;
+};
+
 struct agent {
     struct engine *engine; /* NULL: the process is dead. */
     uint64_t run_id;
     struct clock clock;
-    uint64_t link;        /* The connection's number in links.h; 0: none. */
-    uint64_t engine_link; /* The engine's number of the same connection; 0: none. */
-    bool connected;
+    struct agent_connection connections[CONNECTIONS];
     bool only_watches; /* It opens no sessions. */
     uint64_t stopped_until_us;
     uint64_t frozen_us; /* When the clock was last stopped. */
@@ -240,8 +248,19 @@ void agent_start(struct world *w, uint32_t agent);
 /* Kills the process as kill -9 does: no callback runs, and all its calls end. */
 void agent_kill(struct world *w, uint32_t agent);
 
+/* ---------------------------------------------------------------- driver.c */
+
 /* Carries out what the engine requests and delivers its events, until none are left. */
 void agent_settle(struct world *w, uint32_t agent);
+
+/* Lets the engine run its timers at this time, instead of the one that it requested. */
+void agent_tick_at(struct world *w, uint32_t agent, uint64_t at_us);
+
+/* Closes the agent's connections without telling its engine. */
+void agent_hang_up(struct world *w, struct agent *a);
+
+/* Checks and traces a line of the engine's log.  The context is the agent's index. */
+void agent_logged(void *context, enum lockd_severity severity, const char *text);
 
 /* ------------------------------------------------------------------ tool.c */
 
@@ -295,6 +314,13 @@ void agent_read_cached(struct world *w, uint32_t agent, uint32_t name, bool is_g
                        const struct lockd_answer *answer);
 
 struct lease_stat agent_stat(const struct lockd_stat *stat);
+
+/* ------------------------------------------------------------- inquiries.c */
+
+/* Asks for the leader of an election, or for the cell's health. */
+void inquiry_use(struct world *w, uint32_t agent);
+
+void inquiry_answered(struct world *w, uint32_t number, const struct lockd_answer *answer);
 
 /* ---------------------------------------------------------------- writes.c */
 
@@ -366,6 +392,9 @@ void agent_watches_check(struct world *w, uint32_t agent);
 
 /* Have all watches and observers received everything that happened? */
 bool agent_is_caught_up(struct world *w, uint32_t agent);
+
+/* The token of the election's leader at this revision; 0: it had none. */
+uint64_t leader_token_at(const struct world *w, struct bytes path, uint64_t revision);
 
 /* Was the sequencer that a CHECK asks about valid at this revision? */
 bool sequencer_valid(const struct world *w, const struct call *call, uint64_t revision);

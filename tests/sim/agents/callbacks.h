@@ -23,6 +23,8 @@ static inline bool callbacks_run_next(struct engine *engine)
         event.told(event.context, event.watch, event.happened);
     } else if (event.observed != NULL) {
         event.observed(event.context, event.observer, event.leader);
+    } else if (event.logged != NULL) {
+        event.logged(event.context, event.severity, event.text);
     }
     lockd_answer_free(event.answer);
     lockd_event_free(event.happened);

@@ -31,6 +31,7 @@ const char *agent_call_name(enum call_kind kind)
         [CALL_RIGHTS] = "set ACLs",
         [CALL_WRITE] = "write with options",
         [CALL_COMMIT] = "commit",
+        [CALL_INQUIRY] = "ask for a leader or the health",
     };
     return names[kind];
 }
@@ -66,6 +67,7 @@ static uint32_t *call_field(struct world *w, const struct call *c)
     case CALL_RIGHTS:
     case CALL_WRITE:
     case CALL_COMMIT:
+    case CALL_INQUIRY:
         break;
     }
     return NULL;
@@ -160,6 +162,7 @@ static const enum table_call table_calls[] = {
     [CALL_RIGHTS] = TABLE_RIGHTS,
     [CALL_WRITE] = TABLE_WRITE,
     [CALL_COMMIT] = TABLE_COMMIT,
+    [CALL_INQUIRY] = TABLE_READ,
 };
 
 static void count_call(const struct world *w, const struct call *c)
@@ -449,6 +452,9 @@ static void end(struct world *w, uint32_t number, const struct lockd_answer *ans
     case CALL_GET:
     case CALL_READ:
         agent_read(w, number, answer);
+        break;
+    case CALL_INQUIRY:
+        inquiry_answered(w, number, answer);
         break;
     case CALL_CLOSE:
     case CALL_FILE:

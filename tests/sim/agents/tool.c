@@ -46,6 +46,7 @@ static void start(struct world *w)
     const struct engine_config config = {.endpoints = endpoints,
                                          .label = "tool",
                                          .connect_ms = 1000,
+                                         .tls = w->plan.tls,
                                          .seed = rng_next(&t->rng),
                                          .use = stays ? ENGINE_RAW_REPLICA : ENGINE_RAW_MASTER};
     const enum lockd_rc rc = engine_new(&config, &a->engine);

@@ -293,6 +293,17 @@ static struct leadership leadership_at(const struct world *w, struct bytes path,
     return leadership;
 }
 
+static bool has_leader(const struct leadership *r)
+{
+    return r->holders > 0 && r->proclaimed && r->mode == LEASE_EXCLUSIVE;
+}
+
+uint64_t leader_token_at(const struct world *w, struct bytes path, uint64_t revision)
+{
+    const struct leadership leadership = leadership_at(w, path, revision);
+    return has_leader(&leadership) ? leadership.token : 0;
+}
+
 /* With places, each holder has a token of its own. */
 static bool holds_place(const struct world *w, const struct call *call, uint64_t revision)
 {
@@ -334,8 +345,7 @@ static void take_leader(struct world *w, uint32_t agent, struct agent_observer *
     const struct bytes value = bytes_of(leader->value, leader->size);
     const struct leadership leadership =
         leadership_at(w, agent_path(s->name), leader->revision);
-    const bool leads =
-        leadership.holders > 0 && leadership.proclaimed && leadership.mode == LEASE_EXCLUSIVE;
+    const bool leads = has_leader(&leadership);
     if (leader->revision < s->revision) {
         world_fail(w, "leader",
                    "an observer of %s went back from revision %" PRIu64 " to %" PRIu64,
@@ -411,8 +421,7 @@ static bool observer_is_caught_up(struct world *w, uint32_t agent, struct agent_
 {
     poll_observer(w, agent, s);
     const struct leadership leadership = leadership_at(w, agent_path(s->name), UINT64_MAX);
-    const bool leads =
-        leadership.holders > 0 && leadership.proclaimed && leadership.mode == LEASE_EXCLUSIVE;
+    const bool leads = has_leader(&leadership);
     const bool caught_up =
         s->observer == NULL || (s->token == (leads ? leadership.token : 0) &&
                                 (!leads || bytes_equal(s->value, leadership.value)));

@@ -111,6 +111,7 @@ static bool step_lock(const void *context, uint32_t place, const struct order_st
     case CALL_RIGHTS:
     case CALL_WRITE:
     case CALL_COMMIT:
+    case CALL_INQUIRY:
         break;
     }
     assert(/* is_of_lock() */ false);

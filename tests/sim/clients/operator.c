@@ -19,7 +19,6 @@ enum {
     DETECTED_MS = 3000,       /* A replica must have detected its old store by then. */
     ALL_RESTART_PERCENT = 50, /* Of the copies. */
     SAME_ID_PERCENT = 30,     /* Of lost stores; a new store gets the same id. */
-    READ_REPLICAS_ONE_IN = 4, /* Of the seeds. */
 };
 
 struct operator
@@ -213,8 +212,7 @@ static bool add_replica(struct world *w)
     if (index >= w->plan.replicas || size > w->plan.founders) {
         return false;
     }
-    const bool read_replica =
-        w->seed % READ_REPLICAS_ONE_IN == 0 && chance_percent(&w->operator->rng, 70);
+    const bool read_replica = w->plan.nearby && chance_percent(&w->operator->rng, 70);
     const bool store_first = chance_percent(&w->operator->rng, 50);
     if (store_first && w->replicas[index]->disk.identity == 0) {
         start_new_replica(w, index);

@@ -241,8 +241,8 @@ static void run_agent_step(struct world *w, struct lane *lane, const struct scri
         return;
     }
     if (s->verb == SCRIPT_DISCONNECT) {
-        if (a->link != 0) {
-            link_break(w, a->link);
+        if (a->connections[CONNECTION_MAIN].link != 0) {
+            link_break(w, a->connections[CONNECTION_MAIN].link);
         }
         return;
     }

@@ -4,13 +4,14 @@
  * member may have the content of a write that had succeeded before that one began.
  *
  * The masters' orders never replace a copy by an older write, and make all copies equal without an
- * operator.
+ * operator.  That includes a second file, which clients also delete, let expire and hide.
  */
 #include "tests/sim/group/users.h"
 
 #define COPIED "acl/team"
+#define RESTLESS "acl/guests"
 
-enum { WRITES_PERCENT = 25 };
+enum { WRITES_PERCENT = 25, RESTLESS_ONE_IN = 2, RESTLESS_TTL_MS_MAX = 8000 };
 
 static struct wire_request request_of(enum operation method, const char *name)
 {
@@ -90,18 +91,34 @@ void copies_applied(struct cell *c, const struct group_order *order)
     }
 }
 
+static bool have_same(const struct cell *a, const struct cell *b, const char *path)
+{
+    const struct cell *const cells[] = {a, b};
+    struct lease_stat stat;
+    struct bytes content[2], names[2][LEASE_RIGHTS];
+    bool exists[2];
+    for (size_t i = 0; i < 2; i++) {
+        exists[i] =
+            lease_get(cells[i]->state, bytes_of_string(path), &stat, &content[i]) == LEASE_OK &&
+            lease_acl(cells[i]->state, bytes_of_string(path), names[i]) == LEASE_OK;
+    }
+    if (!exists[0] || !exists[1]) {
+        return exists[0] == exists[1];
+    }
+    return bytes_equal(content[0], content[1]) &&
+           bytes_equal(names[0][LEASE_READ], names[1][LEASE_READ]);
+}
+
 const char *copies_unequal(struct group *g)
 {
     const struct group_map *map = cells_map(g);
     const struct cell *first = NULL;
     for (const struct cell *c = g->cells; map != NULL && c < g->cells + g->plan.cells; c++) {
-        struct bytes a, b;
         if (group_cell_by_id(map, c->id) == NULL) {
             continue;
         }
         first = first == NULL ? c : first;
-        const bool exists = read_copy(c, &a) != 0;
-        if (exists != (read_copy(first, &b) != 0) || (exists && !bytes_equal(a, b))) {
+        if (!have_same(c, first, COPIED) || !have_same(c, first, RESTLESS)) {
             return "the masters haven't made the ACLs equal";
         }
     }
@@ -132,9 +149,38 @@ static void protect(struct user *u, struct seat *seat)
                              op_done, op));
 }
 
+/* As its read ACL, the file may name one that lists no principal. */
+static void change_restless(struct user *u, struct seat *seat)
+{
+    static const enum operation methods[] = {OP_NODE_PUT, OP_NODE_PUT, OP_NODE_SET_ACL,
+                                             OP_NODE_SET_ACL, OP_NODE_DELETE};
+    struct group *g = u->group;
+    struct op *op = op_new(u, seat, "change " RESTLESS, /* n= */ NULL);
+    struct wire_request request = request_of(
+        methods[draw_below(g, sizeof methods / sizeof *methods)], "/ls/local/" RESTLESS);
+    op->settled = false;
+    if (request.method == OP_NODE_PUT) {
+        request.content = text_of_string(draw_percent(g, 50) ? "guest" : "# none");
+        request.ttl_ms = draw_percent(g, 70) ? 0 : draw_between(g, 1000, RESTLESS_TTL_MS_MAX);
+    } else {
+        request.kind = WIRE_KIND_NONE;
+    }
+    if (request.method == OP_NODE_SET_ACL) {
+        request.acl[LEASE_READ] = text_of_string(draw_percent(g, 50) ? "team" : "");
+    }
+    op_begun(op, engine_call(u->engine, user_now_ms(u), seat->session, &request, op->timeout_ms,
+                             op_done, op));
+}
+
 void copies_act(struct user *u, struct seat *seat)
 {
     struct group *g = u->group;
+    /* Only the masters repair this file; copies_repair() doesn't. */
+    if (g->plan.stewards && g->world.seed % RESTLESS_ONE_IN == 0 && !g->world.healed &&
+        g->users->copied != NULL && draw_percent(g, 30)) {
+        change_restless(u, seat);
+        return;
+    }
     if (group_works(g, WORK_TXNS) && g->users->copied != NULL && draw_percent(g, 50)) {
         protect(u, seat);
         return;

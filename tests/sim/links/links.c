@@ -65,7 +65,8 @@ static void note_request(struct world *w, struct agent_link *c, struct pending_r
                          const struct wire_request *wire)
 {
     q->names_node = wire->name.size > 0;
-    if (q->names_node && c->watches.count > 0) {
+    q->asks_leader = wire->leader;
+    if (q->names_node && (c->watches.count > 0 || q->asks_leader)) {
         q->path = path_of(w, wire->name);
     }
     if (wire->method == OP_WATCH_ADD) {
@@ -249,6 +250,9 @@ static void check_reply(struct world *w, struct replica *r, struct agent_link *c
     audit_read(w, r, agent_principal(w, c->agent), q->min_revision, reply);
     if (c->agent == AGENT_TOOL) {
         tool_answered(w, r, q->tool, reply);
+    }
+    if (q->asks_leader && done) {
+        inquiry_check_leader(w, q->path, reply);
     }
     for (uint32_t i = 0; i < q->watches_count; i++) {
         link_watch_answered(w, &c->watches, q->watches[i], done, reply->revision);

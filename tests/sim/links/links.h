@@ -4,7 +4,8 @@
  *
  * Bytes arrive in order, as with TCP, but a connection may be slow, stall in one direction,
  * deliver single bytes, garble one, or break in the middle of a line.  The other end may never
- * read, may be no replica of this cell, or may notice late that the connection is closed.
+ * read, may be no replica of this cell, or may notice late that the connection is closed.  Of TLS,
+ * only the duration and the refusal of a handshake are simulated.
  *
  * Replicas use the daemon's real gateway and wire code.
  */
@@ -26,9 +27,8 @@ struct links;
 void links_start(struct world *w);
 void links_stop(struct world *w);
 
-/* Connects an agent to "rN:1", "unix:/rN" or LINKS_FRONT.  `number` is the agent's own number of
- * the connection. */
-uint64_t link_dial(struct world *w, uint32_t agent, uint64_t number, const char *address);
+/* Connects an agent to "rN:1", "unix:/rN" or LINKS_FRONT. */
+uint64_t link_dial(struct world *w, uint32_t agent, const char *address);
 
 /* Call when the agent closes the connection or its process dies. */
 void link_close(struct world *w, uint64_t link);

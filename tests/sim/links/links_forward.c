@@ -48,7 +48,7 @@ const struct forwarding_transport links_transport = {.dial = dial,
                                                      .resume = resume,
                                                      .close = close_at_replica};
 
-uint64_t link_dial(struct world *w, uint32_t agent, uint64_t number, const char *address)
+uint64_t link_dial(struct world *w, uint32_t agent, const char *address)
 {
     const struct plan_front *front = &w->plan.front;
     const bool at_front = strcmp(address, LINKS_FRONT) == 0;
@@ -57,7 +57,6 @@ uint64_t link_dial(struct world *w, uint32_t agent, uint64_t number, const char 
     return link_open(w,
                      (struct agent_link){.agent = agent,
                                          .replica = replica,
-                                         .number = number,
                                          .unreachable = !at_front && plan_is_behind(front, agent)},
                      /* is_bound= */ at_front && front->forwards);
 }

@@ -39,6 +39,7 @@ struct pending_request {
     bool arrived_while_paused; /* A KeepAlive that arrived while the process was stopped. */
     bool removes_watches;
     bool names_node;
+    bool asks_leader;
     struct bytes path;
     uint64_t *watches; /* The watches that it adds; owned. */
     uint32_t watches_count;
@@ -49,7 +50,6 @@ struct pending_request {
 
 struct agent_link {
     uint32_t agent, replica;
-    uint64_t number;     /* The agent's own number of the connection. */
     uint64_t run_id;     /* Of the replica's process; 0: not connected. */
     bool agent_closed;   /* The agent has closed it. */
     bool replica_closed; /* The replica knows that it is closed. */
@@ -80,6 +80,7 @@ struct links {
 
     /* Probabilities of faults, by what they are drawn for. */
     uint32_t silent_ppm, single_bytes_ppm, half_open_ppm, slow_ppm; /* Connections. */
+    uint32_t refused_ppm;                                           /* Handshakes. */
     uint32_t reset_ppm, stall_ppm;                                  /* Replies. */
     uint32_t deadline_ppm; /* KeepAlive replies; the next KeepAlive meets its deadline. */
     uint32_t overtake_ppm; /* Cacheable replies. */

@@ -18,6 +18,7 @@ enum {
     OVERTAKEN_US_MAX = 600000,
     HALF_OPEN_US_MIN = 2000000, /* Until the replica notices that the agent has gone. */
     HALF_OPEN_US_MAX = 20000000,
+    HANDSHAKE_US_MAX = 3000000, /* At a replica with many handshakes in its queue. */
 };
 
 static void on_dialled(struct world *w, const struct event *event);
@@ -48,6 +49,9 @@ void links_draw(struct world *w, bool calm)
         l->odd_ppm = chance_percent(&l->rng, 80) ? 0 : (uint32_t)rng_below(&l->rng, 30000);
         l->overtake_ppm =
             chance_percent(&l->rng, 60) ? 0 : (uint32_t)rng_below(&l->rng, 500000);
+    }
+    if (!calm && w->plan.tls) {
+        l->refused_ppm = chance_percent(&l->rng, 40) ? 0 : (uint32_t)rng_below(&l->rng, 900000);
     }
 }
 
@@ -145,12 +149,13 @@ static uint64_t stopped_until_us(const struct world *w, const struct agent_link 
     return c->client != 0 ? 0 : agent_stopped_until_us(w, c->agent);
 }
 
-static void report_loss(struct world *w, const struct agent_link *c, const char *why)
+static void report_loss(struct world *w, uint64_t link, const char *why)
 {
+    const struct agent_link *c = link_at(w, link);
     if (c->client != 0) {
         forwarding_link_lost(c->forwarding);
     } else {
-        agent_lost(w, c->agent, c->number, why);
+        agent_lost(w, c->agent, link, why);
     }
 }
 
@@ -173,6 +178,36 @@ uint64_t link_open(struct world *w, struct agent_link c, bool is_bound)
     return link;
 }
 
+/* Event: the handshake of connection `a` is over.  If the replica has died meanwhile, the first
+ * request finds that out. */
+static void on_handshake(struct world *w, const struct event *event)
+{
+    const struct agent_link *c = link_at(w, event->a);
+    const uint64_t stopped_us = stopped_until_us(w, c);
+    if (c->agent_closed) {
+        return;
+    }
+    if (stopped_us > w->now_us) {
+        world_at(w, stopped_us, *event);
+    } else if (!w->healed && chance_ppm(&w->links->rng, w->links->refused_ppm)) {
+        sometimes(handshake_refused);
+        agent_refused(w, c->agent, event->a, "its certificate isn't trusted");
+    } else {
+        agent_connected(w, c->agent, event->a);
+    }
+}
+
+static void begin_handshake(struct world *w, uint64_t link)
+{
+    struct rng *rng = &w->links->rng;
+    uint64_t at_us = w->now_us + 2 * net_delay_us(w, rng);
+    if (!w->healed && w->plan.faults != 0 && chance_percent(rng, 10)) {
+        at_us += rng_below(rng, HANDSHAKE_US_MAX);
+    }
+    world_at(w, at_us, (struct event){.run = on_handshake, .a = link});
+    agent_accepted(w, link_at(w, link)->agent, link);
+}
+
 static void on_dialled(struct world *w, const struct event *event)
 {
     struct agent_link *c = link_at(w, event->a);
@@ -188,11 +223,13 @@ static void on_dialled(struct world *w, const struct event *event)
         c->run_id = r->run_id;
         if (c->client != 0) {
             forwarding_link_connected(c->forwarding);
+        } else if (w->plan.tls) {
+            begin_handshake(w, event->a);
         } else {
-            agent_connected(w, c->agent, c->number);
+            agent_connected(w, c->agent, event->a);
         }
     } else if (c->unreachable ? !w->plan.front.drops : !r->dark) {
-        report_loss(w, c, "Connection refused");
+        report_loss(w, event->a, "Connection refused");
     }
 }
 
@@ -215,7 +252,7 @@ static void on_lost(struct world *w, const struct event *event)
         world_at(w, stopped_us, *event);
         return;
     }
-    report_loss(w, c, "Connection reset by peer");
+    report_loss(w, event->a, "Connection reset by peer");
 }
 
 void link_break(struct world *w, uint64_t link)
@@ -356,7 +393,7 @@ static void deliver(struct world *w, uint64_t link, uint64_t end)
         }
         sometimes_if(c->single_bytes, bytes_single);
         c->down.taken = c->single_bytes ? from + 1 : end;
-        agent_received(w, c->agent, c->number, c->down.data + from, c->down.taken - from);
+        agent_received(w, c->agent, link, c->down.data + from, c->down.taken - from);
     }
 }
 

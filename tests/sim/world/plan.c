@@ -23,6 +23,12 @@ enum { ORDERS_OF = 7, ORDERS_FROM = 5 };
 /* One seed of eleven has a rate limit. */
 enum { LIMITED_OF = 11, LIMITED_AT = 7 };
 
+/* The operator adds read replicas in one seed of four. */
+enum { NEARBY_ONE_IN = 4 };
+
+/* Three seeds of thirteen have TLS, and three have inquiries. */
+enum { CLIENTS_OF = 13, CLIENTS_SEEDS = 3, TLS_FROM = 3, INQUIRIES_FROM = 4 };
+
 /* How often an operator's tool runs.  Few cells have a first administrator, and other cells
  * seldom have a valid list of operators. */
 enum { TOOL_PERCENT = 25, TOOL_WITH_FIRST_ADMIN_PERCENT = 60 };
@@ -174,6 +180,7 @@ void plan_draw_operator(struct plan *plan, uint64_t seed)
         return;
     }
     plan->operate_every_us = between(&rng, 1000000, 6000000);
+    plan->nearby = seed % NEARBY_ONE_IN == 0;
     plan->replicas += between(&rng, 1, PLAN_REPLICAS_MAX - PLAN_FOUNDERS_MAX);
     for (uint32_t i = plan->founders; i < plan->replicas; i++) {
         const int32_t half = PLAN_DRIFT_PPM / 2;
@@ -232,6 +239,14 @@ void plan_choose_rate_limit(struct plan *plan, uint64_t seed)
     if (plan->faults != 0 && seed % LIMITED_OF == LIMITED_AT) {
         plan->requests_per_second = between(&rng, 2, 20);
     }
+}
+
+/* Nor among these. */
+void plan_choose_clients(struct plan *plan, uint64_t seed)
+{
+    const uint64_t rest = seed % CLIENTS_OF;
+    plan->tls = rest >= TLS_FROM && rest < TLS_FROM + CLIENTS_SEEDS;
+    plan->inquiries = rest >= INQUIRIES_FROM && rest < INQUIRIES_FROM + CLIENTS_SEEDS;
 }
 
 /* Two seeds of five, which don't include those that cases.c names for a single scenario. */
@@ -303,7 +318,7 @@ const char *plan_describe(const struct plan *plan, char *text, size_t size)
     snprintf(text, size,
              "%u replicas%s, %s leases%s, %u clients; %s; delay %u-%u us, loss %u ppm, "
              "duplicates %u ppm%s%s%s; sync %u-%u us; turn %u us%s%s%s%s%s; cache leases of "
-             "%u ms%s%s%s%s%s%s%s%s%s; every %u ms:",
+             "%u ms%s%s%s%s%s%s%s%s%s%s%s%s; every %u ms:",
              plan->founders, plan->operate_every_us > 0 ? " and an operator" : "",
              plan->firm ? "firm" : "soft", plan->wild ? ", wild clocks" : "", plan->clients,
              plan->unbounded ? "unbounded: safety only"
@@ -322,7 +337,8 @@ const char *plan_describe(const struct plan *plan, char *text, size_t size)
              plan->rights ? ", changing ACLs" : "", plan->quotas ? ", quotas" : "",
              plan->ends_sessions ? ", ended sessions" : "",
              plan->requests_per_second > 0 ? ", a rate limit" : "",
-             plan->orders ? ", ephemeral locks" : "",
+             plan->orders ? ", ephemeral locks" : "", plan->nearby ? ", read replicas" : "",
+             plan->tls ? ", TLS" : "", plan->inquiries ? ", inquiries" : "",
              plan->operators != NULL ? ", an operator's tool" : "",
              plan->old_level > 0 ? ", upgraded"
              : plan->first_admin ? ", a first administrator"

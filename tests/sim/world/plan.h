@@ -158,6 +158,9 @@ struct plan {
     uint32_t timeout_us;
     uint32_t actors; /* Agents that follow a script; 0: a few agents that act at random. */
     struct plan_front front;
+    bool nearby;     /* The operator adds read replicas, and agents list them before the voters. */
+    bool tls;        /* Agents' connections begin with a handshake, which may be refused. */
+    bool inquiries;  /* Agents ask for leaders and for the cell's health, and keep a log. */
 
     bool full;            /* Replicas use real stores. */
     uint32_t disk_faults; /* Set of enum disk_fault, by bit; in full mode only. */
@@ -194,6 +197,9 @@ void plan_choose_orders(struct plan *plan, uint64_t seed);
 
 /* Chooses whether agents meet a rate limit until the faults end. */
 void plan_choose_rate_limit(struct plan *plan, uint64_t seed);
+
+/* Chooses `tls` and `inquiries`.  Draws nothing. */
+void plan_choose_clients(struct plan *plan, uint64_t seed);
 
 /* Returns the front of a seed, which most seeds lack.  Has its own generator. */
 struct plan_front plan_draw_front(uint64_t seed);

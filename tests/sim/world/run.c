@@ -274,6 +274,7 @@ static void draw(struct world *w, void *context)
         plan_draw_slow_disk(&w->plan, w->seed);
         plan_choose_orders(&w->plan, w->seed);
         plan_choose_rate_limit(&w->plan, w->seed);
+        plan_choose_clients(&w->plan, w->seed);
     }
     if (options->profile == PROFILE_SWARM && !options->full) {
         plan_draw_upgrade(&w->plan, w->seed);

@@ -125,6 +125,11 @@
     X(read_replica_joined, "a read replica joins the cell")                                    \
     X(read_replica_promoted, "an operator promotes a read replica")                            \
     X(read_replica_removed, "an operator removes a read replica")                              \
+    X(nearby_answers, "a replica answers on a client's second connection")                     \
+    X(nearby_lost, "... which then breaks")                                                    \
+    X(handshake_refused, "a client's TLS handshake is refused")                                \
+    X(leader_read, "a get reports the leader of an election")                                  \
+    X(health_weak, "a client finds the cell weak")                                             \
     X(member_removed, "an operator removes a replica")                                         \
     X(mastership_transferred, "an operator transfers the mastership")                          \
     X(cell_configured, "an operator changes a setting of the cell")                            \
