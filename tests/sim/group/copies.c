@@ -149,6 +149,14 @@ static void protect(struct user *u, struct seat *seat)
                              op_done, op));
 }
 
+/* The client may give up early, and leave the copies to the masters. */
+static void maybe_hurry(struct group *g, struct op *op)
+{
+    if (g->plan.stewards && draw_percent(g, 60)) {
+        op->timeout_ms = 1 + (int)draw_below(g, 1 + 4 * (uint64_t)g->plan.delay_us_max / 1000);
+    }
+}
+
 /* As its read ACL, the file may name one that lists no principal. */
 static void change_restless(struct user *u, struct seat *seat)
 {
@@ -159,6 +167,7 @@ static void change_restless(struct user *u, struct seat *seat)
     struct wire_request request = request_of(
         methods[draw_below(g, sizeof methods / sizeof *methods)], "/ls/local/" RESTLESS);
     op->settled = false;
+    maybe_hurry(g, op);
     if (request.method == OP_NODE_PUT) {
         request.content = text_of_string(draw_percent(g, 50) ? "guest" : "# none");
         request.ttl_ms = draw_percent(g, 70) ? 0 : draw_between(g, 1000, RESTLESS_TTL_MS_MAX);
@@ -177,7 +186,7 @@ void copies_act(struct user *u, struct seat *seat)
     struct group *g = u->group;
     /* Only the masters repair this file; copies_repair() doesn't. */
     if (g->plan.stewards && g->world.seed % RESTLESS_ONE_IN == 0 && !g->world.healed &&
-        g->users->copied != NULL && draw_percent(g, 30)) {
+        g->users->copied != NULL && draw_percent(g, 50)) {
         change_restless(u, seat);
         return;
     }
@@ -196,10 +205,7 @@ void copies_act(struct user *u, struct seat *seat)
     if (!is_first) {
         request.content = text_of_string(op->content);
         op->ended = on_written;
-        if (g->plan.stewards && draw_percent(g, 60)) {
-            /* The client gives up early, and leaves the copies to the masters. */
-            op->timeout_ms = 1 + (int)draw_below(g, 1 + 4 * (uint64_t)g->plan.delay_us_max / 1000);
-        }
+        maybe_hurry(g, op);
     }
     op_begun(op, engine_call(u->engine, user_now_ms(u), seat->session, &request, op->timeout_ms,
                              op_done, op));
