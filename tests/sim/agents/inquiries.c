@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Agents' questions that need no session: who leads an election, and whether the cell is healthy.
+ * Agents' requests that need no session: who leads an election, and whether the cell is healthy.
  */
 #include <inttypes.h>
 #include <string.h>

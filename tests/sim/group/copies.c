@@ -4,7 +4,7 @@
  * member may have the content of a write that had succeeded before that one began.
  *
  * The masters' orders never replace a copy by an older write, and make all copies equal without an
- * operator.  That includes a second file, which clients also delete, let expire and hide.
+ * operator.  That includes a second file, which clients delete, protect or let expire.
  */
 #include "tests/sim/group/users.h"
 
@@ -157,7 +157,7 @@ static void maybe_hurry(struct group *g, struct op *op)
     }
 }
 
-/* As its read ACL, the file may name one that lists no principal. */
+/* The ACL "team" lists no principal, so setting it makes the file unreadable. */
 static void change_restless(struct user *u, struct seat *seat)
 {
     static const enum operation methods[] = {OP_NODE_PUT, OP_NODE_PUT, OP_NODE_SET_ACL,
@@ -184,7 +184,6 @@ static void change_restless(struct user *u, struct seat *seat)
 void copies_act(struct user *u, struct seat *seat)
 {
     struct group *g = u->group;
-    /* Only the masters repair this file; copies_repair() doesn't. */
     if (g->plan.stewards && g->world.seed % RESTLESS_ONE_IN == 0 && !g->world.healed &&
         g->users->copied != NULL && draw_percent(g, 50)) {
         change_restless(u, seat);
@@ -211,10 +210,42 @@ void copies_act(struct user *u, struct seat *seat)
                              op_done, op));
 }
 
+static uint64_t ttl_ms_of(const struct cell *c, struct bytes path)
+{
+    struct lease_stat stat;
+    struct lease_origin origin;
+    return lease_get_stat(c->state, path, &stat, &origin) == LEASE_OK ? origin.ttl_ms : 0;
+}
+
+/* Sends one request that brings the copy of the second file closer to the original. */
+static void repair_restless(const struct cell *source, struct cell *c)
+{
+    const struct bytes path = bytes_of_string(RESTLESS);
+    struct lease_stat stat;
+    struct bytes content, copied, names[LEASE_RIGHTS];
+    const bool has_original = lease_get(source->state, path, &stat, &content) == LEASE_OK;
+    const bool has_copy = lease_get(c->state, path, &stat, &copied) == LEASE_OK;
+    struct wire_request request = request_of(OP_NODE_DELETE, "/ls/local/" RESTLESS);
+    const uint64_t ttl_ms = ttl_ms_of(source, path);
+    if (has_original &&
+        (!has_copy || !bytes_equal(content, copied) || ttl_ms != ttl_ms_of(c, path))) {
+        request = request_of(OP_NODE_PUT, "/ls/local/" RESTLESS);
+        request.content = (struct wire_text){(const char *)content.data, content.size};
+        request.ttl_ms = ttl_ms != 0 ? ttl_ms : WIRE_NO_TTL;
+    } else if (have_same(source, c, RESTLESS)) {
+        return;
+    } else if (lease_acl(source->state, path, names) == LEASE_OK) {
+        request.method = OP_NODE_SET_ACL;
+        request.acl[LEASE_READ] = text_of_string(names[LEASE_READ].size > 0 ? "team" : "");
+    }
+    movers_send(c->group, c, &request);
+}
+
 void copies_repair(const struct cell *source, struct cell *c)
 {
     struct lease_stat stat;
     struct bytes content;
+    repair_restless(source, c);
     struct wire_request request = request_of(OP_NODE_CREATE, "/ls/local/acl");
     if (lease_get(c->state, bytes_of_string("acl"), &stat, &content) == LEASE_OK) {
         request = request_of(OP_NODE_PUT, "/ls/local/" COPIED);

@@ -241,7 +241,7 @@ void plan_choose_rate_limit(struct plan *plan, uint64_t seed)
     }
 }
 
-/* Nor among these. */
+/* The seeds that cases.c names for a single scenario get neither. */
 void plan_choose_clients(struct plan *plan, uint64_t seed)
 {
     const uint64_t rest = seed % CLIENTS_OF;
