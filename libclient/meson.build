@@ -76,8 +76,8 @@ tls_lib = static_library('tls',
 client_driver_lib = static_library('client_driver',
   'driver/blocking.c', 'driver/calls.c', 'driver/calls_txn.c', 'driver/channel.c',
   'driver/client.c', 'driver/connection.c', 'driver/driver.c', 'driver/events.c',
-  'driver/fork_stamp.c', 'driver/handles.c', 'driver/health.c', 'driver/names.c',
-  'driver/options.c', 'driver/reads.c',
+  'driver/fork_gate.c', 'driver/fork_stamp.c', 'driver/handles.c', 'driver/health.c',
+  'driver/names.c', 'driver/options.c', 'driver/reads.c',
   include_directories: root, link_with: [clock_lib, resolve_lib, tls_lib],
   dependencies: threads, pic: true, gnu_symbol_visibility: 'hidden')
 

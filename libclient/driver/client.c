@@ -8,6 +8,7 @@
  */
 #include "libclient/driver/client.h"
 
+#include "libclient/driver/fork_gate.h"
 #include "libclient/driver/options.h"
 #include "libclient/driver/raw.h"
 
@@ -379,6 +380,7 @@ static void *run_and_clean(void *context)
         pthread_detach(pthread_self());
         destroy(client);
     }
+    fork_gate_end_thread();
     return NULL;
 }
 

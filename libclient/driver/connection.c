@@ -4,6 +4,7 @@
  */
 #include "libclient/driver/connection.h"
 
+#include "libclient/driver/fork_gate.h"
 #include "libclient/shared/address/host_port.h"
 
 #include <assert.h>
@@ -82,21 +83,31 @@ static void free_addresses(struct connection *c)
     }
 }
 
-void connection_close(struct connection *c)
+/* Keeps the stream's ticket for the next connection. */
+static void end_tls(struct connection *c)
 {
-    struct tls_ticket *ticket = c->tls != NULL ? tls_stream_take_ticket(c->tls) : NULL;
+    fork_gate_enter();
+    struct tls_ticket *ticket = tls_stream_take_ticket(c->tls);
     if (ticket != NULL) {
         tls_ticket_free(c->ticket);
         c->ticket = ticket;
     }
+    tls_stream_free(c->tls);
+    c->tls = NULL;
+    fork_gate_leave();
+}
+
+void connection_close(struct connection *c)
+{
     close_socket(c);
     if (c->lookup != NULL) {
         unwatch(c, resolve_fd(c->lookup));
         resolve_close(take_lookup(c));
     }
     free_addresses(c);
-    tls_stream_free(c->tls);
-    c->tls = NULL;
+    if (c->tls != NULL) {
+        end_tls(c);
+    }
     c->state = CONNECTION_NONE;
 }
 
@@ -109,15 +120,23 @@ void connection_abandon(struct connection *c)
 
 void connection_free_tls(struct connection *c)
 {
-    tls_stream_free(c->tls);
-    tls_ticket_free(c->ticket);
+    if (c->tls != NULL || c->ticket != NULL) {
+        fork_gate_enter();
+        tls_stream_free(c->tls);
+        tls_ticket_free(c->ticket);
+        fork_gate_leave();
+    }
     c->tls = NULL;
     c->ticket = NULL;
 }
 
 void connection_tls_free(struct connection_tls *tls)
 {
-    tls_source_close(tls->certificates);
+    if (tls->certificates != NULL) {
+        fork_gate_enter();
+        tls_source_close(tls->certificates);
+        fork_gate_leave();
+    }
     free(tls->name);
     free(tls->credential);
     *tls = (struct connection_tls){.certificates = NULL};
@@ -259,12 +278,30 @@ static bool flush_tls(struct connection *c)
     }
 }
 
+static size_t decrypt_input(struct connection *c, const char *input, size_t size, char *ret_content)
+{
+    fork_gate_enter();
+    const size_t content_size = tls_stream_receive(c->tls, input, size, ret_content);
+    fork_gate_leave();
+    return content_size;
+}
+
+static bool encrypt_output(struct connection *c, const char *content, size_t size)
+{
+    fork_gate_enter();
+    const bool encrypted = tls_stream_send(c->tls, content, size);
+    fork_gate_leave();
+    return encrypted;
+}
+
 static void begin_tls(struct connection *c, struct connection_tls *tls)
 {
+    fork_gate_enter();
     (void)tls_source_update(tls->certificates, TLS_UPDATE_CHANGED);
     c->tls =
         tls_stream_connect(tls_source_context(tls->certificates),
                            tls->name != NULL ? tls->name : c->host, /* uri= */ NULL, c->ticket);
+    fork_gate_leave();
     if (c->tls == NULL) {
         fail(c, "out of memory");
         return;
@@ -289,7 +326,7 @@ static void continue_tls(struct connection *c)
         return;
     }
     /* This yields no content yet, because a replica never sends before the client does. */
-    (void)tls_stream_receive(c->tls, ciphertext, (size_t)got, content);
+    (void)decrypt_input(c, ciphertext, (size_t)got, content);
     (void)flush_tls(c);
     if (tls_stream_state(c->tls) == TLS_READY) {
         c->state = CONNECTION_OPEN;
@@ -335,7 +372,9 @@ const char *connection_credential(struct connection *c, struct connection_tls *t
         return NULL;
     }
     if (tls->credential != NULL) {
+        fork_gate_enter();
         (void)credential_read(tls->credential, tls->credential_text, error);
+        fork_gate_leave();
     }
     return tls->credential_text;
 }
@@ -362,7 +401,7 @@ ssize_t connection_receive(struct connection *c, char *ret_input, bool *ret_full
     if (got <= 0) {
         return got;
     }
-    const size_t size = tls_stream_receive(c->tls, ciphertext, (size_t)got, ret_input);
+    const size_t size = decrypt_input(c, ciphertext, (size_t)got, ret_input);
     (void)flush_tls(c);
     errno = *ret_full ? EINTR : EAGAIN;
     return size > 0 ? (ssize_t)size : tls_stream_state(c->tls) >= TLS_ENDED ? 0 : -1;
@@ -381,7 +420,7 @@ ssize_t connection_send(struct connection *c, const char *data, size_t size)
     if (!flush_tls(c)) {
         return -1;
     }
-    if (!tls_stream_send(c->tls, data, chunk)) {
+    if (!encrypt_output(c, data, chunk)) {
         errno = EPIPE;
         return -1;
     }

@@ -5,6 +5,7 @@
 #include "libclient/driver/options.h"
 
 #include "libclient/driver/client.h"
+#include "libclient/driver/fork_gate.h"
 #include "libclient/shared/tls/secret.h"
 
 #include <stdio.h>
@@ -120,7 +121,13 @@ static bool load_credential(struct loading *l, struct connection_tls *tls)
                       "issued the replicas' certificates");
     }
     l->faulty = CREDENTIAL;
-    return o->credential == NULL || credential_read(o->credential, tls->credential_text, l->fault);
+    if (o->credential == NULL) {
+        return true;
+    }
+    fork_gate_enter();
+    const bool is_read = credential_read(o->credential, tls->credential_text, l->fault);
+    fork_gate_leave();
+    return is_read;
 }
 
 /* Returns the file that an error of TLS begins with; CA if it begins with none. */
@@ -151,7 +158,9 @@ static bool load_certificates(struct loading *l, struct connection_tls *tls)
         return REFUSE(l, given, "%s: the file of its %s is missing",
                       secret_path(*value_of(l, given)), given == CERT ? "key" : "certificate");
     }
+    fork_gate_enter();
     tls->certificates = tls_source_open(&files, /* needs= */ NULL, l->fault);
+    fork_gate_leave();
     if (tls->certificates == NULL) {
         l->faulty = faulty_file(l);
     }

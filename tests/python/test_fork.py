@@ -99,6 +99,32 @@ def test_fork_while_other_threads_call(cell: lockd.Cell) -> None:
             thread.join()
 
 
+def test_fork_while_other_threads_connect(endpoints: str) -> None:
+    """A handshake, and the exit of a thread that has used TLS, take OpenSSL's global locks."""
+    stop = threading.Event()
+
+    def visit() -> None:
+        with lockd.connect(endpoints, timeout=None) as cell:
+            cell.exists("fork/file")
+
+    def work() -> None:
+        while not stop.is_set():
+            visitor = threading.Thread(target=visit)
+            visitor.start()
+            visitor.join()
+
+    threads = [threading.Thread(target=work) for _ in range(2)]
+    for thread in threads:
+        thread.start()
+    try:
+        for _ in range(200):
+            in_child(visit)
+    finally:
+        stop.set()
+        for thread in threads:
+            thread.join()
+
+
 def test_mirror_follows_in_the_child_too(cell: lockd.Cell) -> None:
     cell.put("fork/mirror/port", "1")
     mirror = cell.mirror("fork/mirror")

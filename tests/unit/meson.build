@@ -53,8 +53,8 @@ foreach unit : [
   ['libclient/group', engine_libs, ['stall']],
   ['libclient/engine', engine_libs, ['cache_table']], # It includes the sources that it tests.
   ['libclient/driver', [client_driver_lib, engine_libs, fence_lib],
-   ['cached', 'callbacks', 'driver', 'environment', 'fork', 'fork_stamp', 'group', 'invalid',
-    'paused', 'txn']],
+   ['cached', 'callbacks', 'driver', 'environment', 'fork', 'fork_gate', 'fork_stamp', 'group',
+    'invalid', 'paused', 'txn']],
   ['libclient/fence', fence_lib, ['damage', 'fence', 'file']],
   ['tools', [check_lib, lease_lib, paxos_lib],
    ['application', 'application_long', 'application_txn', 'check', 'check_blind', 'check_scope',

@@ -15,6 +15,7 @@
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
+#include <time.h>
 #include <unistd.h>
 
 struct resolve {
@@ -27,6 +28,39 @@ struct resolve {
 
 /* Longer than any host that a caller accepts. */
 enum { HOST_SIZE = 512 };
+
+/* glibc's resolver has locks that a fork doesn't reset, so a fork waits for the lookups' threads.
+ * A lookup that takes longer than FORK_WAIT_NS awaits the network, and holds no lock then. */
+enum { FORK_WAIT_NS = 50 * 1000 * 1000, SECOND_NS = 1000 * 1000 * 1000 };
+static pthread_rwlock_t looking_up = PTHREAD_RWLOCK_INITIALIZER;
+static _Thread_local bool fork_has_lock;
+
+static void before_fork(void)
+{
+    struct timespec until;
+    clock_gettime(CLOCK_REALTIME, &until);
+    until.tv_nsec += FORK_WAIT_NS;
+    until.tv_sec += until.tv_nsec / SECOND_NS;
+    until.tv_nsec %= SECOND_NS;
+    fork_has_lock = pthread_rwlock_timedwrlock(&looking_up, &until) == 0;
+}
+
+static void in_parent(void)
+{
+    if (fork_has_lock) {
+        pthread_rwlock_unlock(&looking_up);
+    }
+}
+
+static void in_child(void)
+{
+    pthread_rwlock_init(&looking_up, /* attributes= */ NULL);
+}
+
+__attribute__((constructor)) static void register_fork_handlers(void)
+{
+    (void)pthread_atfork(before_fork, in_parent, in_child); /* Fails only without memory. */
+}
 
 int resolve_blocking(const char *address, int flags, struct addrinfo **ret_list)
 {
@@ -65,7 +99,9 @@ static void *run_lookup(void *context)
 {
     struct resolve *r = context;
     int error = 0;
+    pthread_rwlock_rdlock(&looking_up);
     r->list = look_up(r->address, 0, r->why, &error);
+    pthread_rwlock_unlock(&looking_up);
     const uint64_t one = 1;
     ssize_t written = write(r->fd, &one, sizeof one);
     (void)written; /* Can't fail, because the eventfd's counter is 0. */

@@ -127,6 +127,11 @@ static void forget_errors(void)
     }
 }
 
+void tls_end_thread(void)
+{
+    OPENSSL_thread_stop();
+}
+
 static void fail(struct tls_stream *s, int error)
 {
     s->state = TLS_FAILED;

@@ -37,6 +37,9 @@ enum {
     TLS_FIRST_BYTE = 0x16, /* The first byte of every TLS connection. */
 };
 
+/* Frees what OpenSSL keeps for the calling thread, as the thread's exit would. */
+void tls_end_thread(void);
+
 /* ---------------------------------------------------------------- contexts */
 
 /* Paths of PEM files.  NULL or "": none. */
