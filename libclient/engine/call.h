@@ -117,6 +117,9 @@ struct call {
     struct wire_request *wrapped; /* Owned: the plain write that is sent as a transaction. */
     /* For a lookup of a lock's cell: the group session's `binding_changes` when it began. */
     uint64_t binding_changes;
+    /* For a cross-cell transaction that needs the client's other sessions: the group session's
+     * `opened_count` at the oldest attempt that may still be executed.  Otherwise 0. */
+    uint64_t opened_count;
     struct answer *answer; /* NULL: no result to report, or it has been reported. */
     struct wire_request request; /* Its strings and arrays are stored in `data`. */
     enum call_state state;

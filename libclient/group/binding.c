@@ -16,7 +16,8 @@
  *
  * The program may rely on a lock until the end of the lease that it last read, which came from
  * the source cell.  A binding therefore begins only when the destination session's lease lasts
- * at least that long.
+ * at least that long.  It also waits for cross-cell transactions that test the client's own locks,
+ * and were sent without the destination session.
  */
 #include "libclient/group/internal.h"
 
@@ -234,7 +235,8 @@ bool bindings_update(struct lockd_session *s, uint64_t now_ms)
                       cs->cell_session.bound_cell != cs->cell_session.requested_cell;
         if (differs && cs->cell_session.bind == NULL &&
             now_ms >= cs->cell_session.next_bind_ms &&
-            (destination == NULL || covers_reported_lease(cs, destination))) {
+            (destination == NULL ||
+             (!twophase_omits_session(destination) && covers_reported_lease(cs, destination)))) {
             bind(cs, destination);
         }
     }

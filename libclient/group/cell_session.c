@@ -102,6 +102,7 @@ void cell_session_on_opened(struct lockd_session *cs, uint64_t now_ms,
                             const struct wire_reply *reply)
 {
     struct lockd_session *s = cs->cell_session.parent;
+    cs->cell_session.opened_number = ++s->group_session.opened_count;
     if (s->opening != NULL) {
         memcpy(s->id_text, cs->id_text, sizeof s->id_text);
         s->valid_until_ms = cs->valid_until_ms;

@@ -247,6 +247,9 @@ bool twophase_call_try_next_coordinator(struct call *c);
  * so only if those cells need the sessions, for example to check that the client holds a lock.  The
  * list of sessions is in shared scratch space, so the caller must send the call immediately. */
 void twophase_call_add_sessions(struct call *c);
+/* Returns whether a cell may still execute such a transaction that was sent before the per-cell
+ * session `omitted` was opened.  It wouldn't recognize a lock of that session as the client's. */
+bool twophase_omits_session(const struct lockd_session *omitted);
 /* Handles two special refusals of a cross-cell transaction: one that leaves the outcome unknown,
  * and one from a cell whose version of lockd predates such transactions.  Returns true if it has
  * ended the call. */

@@ -158,6 +158,34 @@ void twophase_call_add_sessions(struct call *c)
     }
     c->request.partners = partners;
     c->request.partners_count = count;
+    if (!c->maybe_executed || c->opened_count == 0) {
+        c->opened_count = program_session(c->session)->group_session.opened_count;
+    }
+}
+
+static bool any_omits(const struct list *calls, const struct lockd_session *omitted)
+{
+    for (const struct list *at = calls->next; at != calls; at = at->next) {
+        const struct call *c = LIST_ELEMENT(at, const struct call, at);
+        if (c->opened_count != 0 && c->opened_count < omitted->cell_session.opened_number &&
+            call_maybe_received(c)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool twophase_omits_session(const struct lockd_session *omitted)
+{
+    FOR_EACH_CELL_SESSION(cs, omitted->cell_session.parent)
+    {
+        const struct call_queue *q = &cs->queue;
+        if (any_omits(&q->sent, omitted) || any_omits(&q->paused, omitted) ||
+            any_omits(&q->unsent, omitted)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* ------------------------------------- the results of a committed transaction */

@@ -44,6 +44,7 @@ struct group_session {
      * locks can migrate.  If this happens while the client is asking which cell has a lock, the
      * reply is ignored. */
     uint64_t binding_changes;
+    uint64_t opened_count; /* How many per-cell sessions have been opened so far. */
     /* The number of locks and ephemeral handles whose cell is uncertain, because they may have
      * migrated. */
     size_t ambiguous_locations;
@@ -85,6 +86,7 @@ struct cell_session {
     struct list at;
     /* The number of locks and ephemeral handles that depend on this session's lease. */
     size_t dependents;
+    uint64_t opened_number; /* The parent's `opened_count` just after this session was opened. */
     /* Before a migration, this session's cell asks the client to name a session at the destination
      * cell that will inherit the locks.  This is the id of that destination cell, or 0 if the cell
      * isn't asking. */

@@ -168,6 +168,34 @@ static void test_sessions_go_with_what_depends_on_them(void **state)
     }
 }
 
+/* Otherwise the lock could migrate to a session that the transaction doesn't name. */
+static void test_binding_waits_for_a_transaction_without_its_session(void **state)
+{
+    struct cells *g = *state;
+    struct lockd_session *s = session_in(g, /* cache= */ false);
+    hold_at(g, WEST, s, W);
+    struct wire_request operations[] = {named(OP_NODE_PUT, E), named(OP_NODE_PUT, W)};
+    operations[0].guard.name = text_of(W);
+    const struct wire_request txn = txn_of(operations, 2);
+    assert_int_equal(engine_call(g->entry_engine, g->now_ms, s, &txn, 10 * LEASE_MS, NULL, NULL),
+                     LOCKD_OK);
+    assert_int_equal(got(g, EAST, OP_NODE_TXN)->partners_count, 1);
+    g->of[WEST].bind = g->of[NORTH].id;
+    pass(g, LEASE_MS);
+    assert_int_not_equal(g->of[NORTH].session, 0);
+    assert_false(has_request(g, WEST));
+
+    cut(g, EAST, /* down= */ false); /* The first attempt may still be executed. */
+    const struct wire_request *again = awaited(g, EAST, OP_NODE_TXN);
+    assert_int_equal(again->partners_count, 2);
+    pass(g, LEASE_MS);
+    assert_false(has_request(g, WEST));
+
+    commit(g, EAST, again);
+    submit(g, s, txn, NULL); /* This one names the session. */
+    assert_int_equal(awaited(g, WEST, OP_SESSION_BIND)->partner, g->of[NORTH].session);
+}
+
 static void test_only_given_finds_its_own_name(void **state)
 {
     struct cells *g = cells_new(/* only_given= */ true);
@@ -537,6 +565,7 @@ int main(void)
         GROUP_TEST(test_moved_is_about_the_coordinator),
         GROUP_TEST(test_unanswered_transaction_keeps_its_coordinator),
         GROUP_TEST(test_sessions_go_with_what_depends_on_them),
+        GROUP_TEST(test_binding_waits_for_a_transaction_without_its_session),
         GROUP_TEST(test_only_given_finds_its_own_name),
         GROUP_TEST(test_transaction_is_ordered_among_commands),
         GROUP_TEST(test_transactions_in_a_circle_run_in_turn),
