@@ -210,6 +210,21 @@ void copies_act(struct user *u, struct seat *seat)
                              op_done, op));
 }
 
+void copies_change_original(struct group *g)
+{
+    const struct group_map *map = cells_map(g);
+    struct bytes names[LEASE_RIGHTS];
+    for (struct cell *c = g->cells; map != NULL && c < g->cells + g->plan.cells; c++) {
+        if (g->plan.stewards && c->id == map->cells[0].id && c->fate == CELL_ALIVE &&
+            lease_acl(c->state, bytes_of_string(RESTLESS), names) == LEASE_OK) {
+            struct wire_request request = request_of(OP_NODE_SET_ACL, "/ls/local/" RESTLESS);
+            request.acl[LEASE_READ] = text_of_string(names[LEASE_READ].size > 0 ? "" : "team");
+            movers_send(g, c, &request);
+            group_run_for(g, WORLD_SECOND);
+        }
+    }
+}
+
 static uint64_t ttl_ms_of(const struct cell *c, struct bytes path)
 {
     struct lease_stat stat;

@@ -370,5 +370,7 @@ bool faults_active(struct group *g);
  * second returns NULL if all members have the same ACL. */
 void copies_applied(struct cell *c, const struct group_order *order);
 const char *copies_unequal(struct group *g);
+/* Changes the protection of an ACL at the root cell only, so that the masters must copy it. */
+void copies_change_original(struct group *g);
 
 #endif

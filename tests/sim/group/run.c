@@ -173,6 +173,7 @@ static void recover(struct group *g)
     group_run_for(g, calm ? 0 : FAULTS_LINGER_S * WORLD_SECOND);
     group_run_until(g, locks_closed, WITHIN_S);
     group_run_until(g, movers_running, WITHIN_S);
+    copies_change_original(g);
     group_run_until(g, stewards_unfinished, STEWARDS_WITHIN_S);
     movers_repair(g);
     if (g->plan.stewards && !calm) {
