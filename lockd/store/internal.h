@@ -89,6 +89,7 @@ enum store_meta {
                     " WHERE slot BETWEEN ?1 AND ?2 ORDER BY slot LIMIT ?3")                    \
     X(STMT_LOG_ENDS, "SELECT (SELECT min(slot) FROM log), (SELECT max(slot) FROM log)")        \
     X(STMT_LOG_COUNT, "SELECT count(*) FROM log WHERE slot BETWEEN ?1 AND ?2")                 \
+    X(STMT_LOG_SIZES, "SELECT slot, length(value) FROM log WHERE slot <= ?1 ORDER BY slot")    \
     X(STMT_LOG_TRIM, "DELETE FROM log WHERE slot <= ?1")                                       \
     X(STMT_ROW_ADD, "INSERT INTO state (copy, key, value, sum) VALUES (?1, ?2, ?3, ?4)")       \
     X(STMT_ROW_CHANGE, "UPDATE state SET value = ?3, sum = ?4 WHERE copy = ?1 AND key = ?2")   \
@@ -202,6 +203,8 @@ struct store {
     bool stateless; /* As at the start: no chosen slot of the log will be applied. */
     struct paxos_members applied_members;
     uint64_t log_first; /* No log row is below this slot; 0: the log is empty. */
+    /* What trimming the entries that were written since the last checkpoint will cost. */
+    uint64_t log_growth;
     uint64_t copy;      /* The copy of the state that is in use. */
     uint64_t rows;      /* Rows in that copy, which shows if some are missing. */
     uint64_t copy_last; /* No row belongs to a higher copy. */

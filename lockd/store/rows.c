@@ -8,10 +8,15 @@
  */
 #include "lockd/store/internal.h"
 
+#include "paxos/base/min_max.h"
+
 #include <stdlib.h>
 #include <string.h>
 
-enum { TRIM_SLOTS_MAX = 4096 }; /* Log rows that one checkpoint may delete. */
+enum {
+    TRIM_EXTRA_BYTES = 2 << 20, /* A checkpoint may trim this much more than the log has grown. */
+    TRIM_ROW_BYTES_MIN = 512,   /* A smaller row counts as this much work. */
+};
 
 /* --------------------------------------------------------------------- read */
 
@@ -279,6 +284,11 @@ enum store_rc store_visit_log(struct store *store, uint64_t first, uint64_t last
 
 /* -------------------------------------------------------------------- write */
 
+static uint64_t trim_cost(uint64_t value_size)
+{
+    return max_of(value_size, TRIM_ROW_BYTES_MIN);
+}
+
 static bool put_entry(struct store *store, const struct paxos_entry *entry)
 {
     assert(entry->slot >= 1 && entry->slot <= INT64_MAX);
@@ -302,19 +312,39 @@ static bool put_entry(struct store *store, const struct paxos_entry *entry)
     if (store->log_first == 0 || entry->slot < store->log_first) {
         store->log_first = entry->slot;
     }
+    store->log_growth += trim_cost(size);
     return store_run(store, STMT_LOG_PUT);
 }
 
-/* Deletes a limited number of slots, so that a log that has grown for a week isn't deleted in
- * one transaction.  Later sets delete the rest. */
+/* Lowers `*last` until the log rows up to it cost about `budget` at most. */
+static bool limit_trim(struct store *store, uint64_t budget, uint64_t *last)
+{
+    sqlite3_stmt *stmt = store->stmt[STMT_LOG_SIZES];
+    store_bind_u64(store, STMT_LOG_SIZES, 1, *last);
+    uint64_t cost = 0;
+    int step = SQLITE_ROW;
+    while (cost < budget && (step = sqlite3_step(stmt)) == SQLITE_ROW) {
+        cost += trim_cost(store_column_u64(stmt, 1));
+    }
+    if (step == SQLITE_ROW) {
+        *last = store_column_u64(stmt, 0);
+    }
+    sqlite3_reset(stmt);
+    return step == SQLITE_ROW || step == SQLITE_DONE;
+}
+
+/* When an absent member has caught up, all replicas trim a long log at the same time, and no vote
+ * is written meanwhile.  So each checkpoint deletes only a little more than the log has grown. */
 static bool trim_log(struct store *store, uint64_t trim, uint64_t applied_slot)
 {
-    uint64_t last = trim < applied_slot ? trim : applied_slot;
+    const uint64_t budget = store->log_growth + TRIM_EXTRA_BYTES;
+    uint64_t last = min_of(trim, applied_slot);
+    store->log_growth = 0;
     if (store->log_first == 0 || last < store->log_first) {
         return true;
     }
-    if (last - store->log_first >= TRIM_SLOTS_MAX) {
-        last = store->log_first + TRIM_SLOTS_MAX - 1;
+    if (!limit_trim(store, budget, &last)) {
+        return false;
     }
     store_bind_u64(store, STMT_LOG_TRIM, 1, last);
     store->log_first = last + 1;

@@ -418,30 +418,60 @@ static void one_transaction_writes_many_batches(void **state)
     store_close(store);
 }
 
+static void write_log(struct store *store, uint32_t slots, size_t size)
+{
+    uint8_t *data = malloc(slots * size + 1);
+    struct paxos_entry *entries = calloc(slots, sizeof(*entries));
+    for (uint32_t i = 0; i < slots; i++) {
+        entries[i] = scene_entry(i + 1, 1, data + i * size, size);
+    }
+    const struct store_batch batch = {
+        .entries = entries, .entries_count = slots, .chosen_mark = slots};
+    assert_int_equal(store_write(store, &batch, 1), STORE_OK);
+    free(entries);
+    free(data);
+}
+
+/* Writes a checkpoint, and returns the first slot that is left in the log. */
+static uint64_t trim_to(struct store *store, uint64_t applied_slot, uint64_t trim)
+{
+    struct store_boot boot;
+    const struct store_set set = {.applied_slot = applied_slot, .trim = trim};
+    assert_int_equal(store_write(store, &(struct store_batch){.set = &set}, 1), STORE_OK);
+    assert_int_equal(store_boot(store, &boot), STORE_OK);
+    return boot.log_first;
+}
+
 static void a_long_log_is_trimmed_in_pieces(void **state)
 {
     (void)state;
-    enum { SLOTS = 10000 };
     struct store *store = scene_open(dir);
-    struct paxos_entry *entries = calloc(SLOTS, sizeof(*entries));
-    uint8_t none[1];
-    for (uint32_t i = 0; i < SLOTS; i++) {
-        entries[i] = scene_entry(i + 1, 1, none, 0);
-    }
-    const struct store_batch batch = {
-        .entries = entries, .entries_count = SLOTS, .chosen_mark = SLOTS};
-    assert_int_equal(store_write(store, &batch, 1), STORE_OK);
-    free(entries);
-
-    const struct store_set set = {.applied_slot = 9000, .trim = SLOTS};
-    const struct store_batch trim = {.set = &set};
+    write_log(store, 10000, /* size= */ 0);
+    assert_int_equal(trim_to(store, 9000, /* trim= */ 0), 1);
     const uint64_t firsts[] = {4097, 8193, 9001, 9001};
     for (size_t i = 0; i < 4; i++) {
-        struct store_boot boot;
-        assert_int_equal(store_write(store, &trim, 1), STORE_OK);
-        assert_int_equal(store_boot(store, &boot), STORE_OK);
-        assert_int_equal(boot.log_first, firsts[i]);
+        assert_int_equal(trim_to(store, 9000, 10000), firsts[i]);
     }
+    store_close(store);
+}
+
+static void large_entries_are_trimmed_in_shorter_pieces(void **state)
+{
+    (void)state;
+    struct store *store = scene_open(dir);
+    write_log(store, 100, 64 * 1024);
+    assert_int_equal(trim_to(store, 90, /* trim= */ 0), 1);
+    assert_int_equal(trim_to(store, 90, 90), 33);
+    assert_int_equal(trim_to(store, 90, 90), 65);
+    store_close(store);
+}
+
+static void trimming_keeps_up_with_a_fast_disk(void **state)
+{
+    (void)state;
+    struct store *store = scene_open(dir);
+    write_log(store, 10000, /* size= */ 0);
+    assert_int_equal(trim_to(store, 9000, 9000), 9001);
     store_close(store);
 }
 
@@ -536,6 +566,8 @@ int main(void)
         TEST(rows_are_ordered_and_empty_values_are_not_deleted),
         TEST(one_transaction_writes_many_batches),
         TEST(a_long_log_is_trimmed_in_pieces),
+        TEST(large_entries_are_trimmed_in_shorter_pieces),
+        TEST(trimming_keeps_up_with_a_fast_disk),
         TEST(checkpoints_keep_the_wal_small),
         TEST(inspection_changes_nothing),
         TEST(the_copy_can_be_queried),
