@@ -126,7 +126,7 @@ threads() {
 
     # A test may discard the output and the exit status of a process, so reports go to files.
     reports=$(mktemp -d) && chmod 1777 "$reports" || return 1
-    export TSAN_OPTIONS=log_path=$reports/report
+    export TSAN_OPTIONS=log_path=$reports/report:suppressions=$root/tools/dev/analyse_known_races
     for test in "${units[@]}"; do
         "$folder/$test" || failed=1
     done

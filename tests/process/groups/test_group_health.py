@@ -8,6 +8,7 @@ import contextlib
 import json
 import struct
 import threading
+import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -186,6 +187,19 @@ def _() -> None:
         threads.join()
 
 
+def top_with_younger_lock(group: Group, session: Session, name: str) -> str:
+    """Acquires the lock, and returns a page on which it is younger than all earlier locks.  The
+    cells report ages at different times, so those locks must be older than the whole query."""
+    since = time.monotonic()
+    while True:
+        began = time.monotonic()
+        token = session.acquire(name)
+        page: str = group.ctl("top", "--once")
+        if began - since > 2 * (time.monotonic() - began):
+            return page
+        session.release(name, token)
+
+
 @case("top lists the locks of all cells, and a weak cell makes the group weak")
 def _() -> None:
     with Group("east", count=3, **STEADY) as group:
@@ -194,10 +208,10 @@ def _() -> None:
         group.form()
         names = {name: group.free_name(cell, name) for name, cell in group.cells.items()}
         sessions = [Session(group[cell].addresses, lease_ms=60000) for cell in ("west", "east")]
-        for session, cell in zip(sessions, ("west", "east")):
-            group.ctl("put", names[cell], "")
-            session.acquire(f"/ls/prod/{names[cell]}")
-        page = group.ctl("top", "--once")
+        for name in names.values():
+            group.ctl("put", name, "")
+        sessions[0].acquire(f"/ls/prod/{names['west']}")
+        page = top_with_younger_lock(group, sessions[1], f"/ls/prod/{names['east']}")
         assert 0 < page.index(f"/ls/prod/{names['west']}") < page.index(f"/ls/prod/{names['east']}")
         cells = group.json("top", "--once")["group"]["cells"]
         assert {cell["name"]: cell["overview"]["held"][0]["name"] for cell in cells} == {
