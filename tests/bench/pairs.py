@@ -72,7 +72,7 @@ def replica(lockd: pathlib.Path, config: pathlib.Path) -> Iterator[int]:
 
 
 def start_cell(stack: contextlib.ExitStack, build: pathlib.Path, number: int,
-               parent: str | None) -> list[str]:
+               parent: str | None, settings: dict[str, object]) -> list[str]:
     """Returns the command that runs the build's lockbench with the new cell."""
     folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(dir=parent))).resolve()
     host = f"127.{200 + number}.{os.getpid() >> 8 & 255}.{os.getpid() & 255}"
@@ -81,7 +81,8 @@ def start_cell(stack: contextlib.ExitStack, build: pathlib.Path, number: int,
         config = folder / f"{own}.json"
         config.write_text(json.dumps({
             "cell": "bench", "replica": own, "data_dir": str(folder / str(own)),
-            "listen": f"{host}:{7400 + own}", "peers": {i: f"{host}:{7500 + i}" for i in ids}}))
+            "listen": f"{host}:{7400 + own}", "peers": {i: f"{host}:{7500 + i}" for i in ids},
+            **settings}))
         pids.append(stack.enter_context(replica(build / "lockd" / "lockd", config)))
     return [str(build / "tools" / "lockbench"), "--json", "--pids", ",".join(map(str, pids)),
             "--endpoints", ",".join(f"{host}:{7400 + i}" for i in ids)]
@@ -99,8 +100,8 @@ def measure(options: argparse.Namespace, arguments: list[str]) -> list[list[dict
     """Returns the runs of each build."""
     runs: list[list[dict[str, float]]] = [[] for _ in options.builds]
     with contextlib.ExitStack() as stack:
-        commands = [start_cell(stack, build, number, options.dir) + WINDOW + arguments
-                    for number, build in enumerate(options.builds)]
+        commands = [start_cell(stack, build, number, options.dir, options.settings) + WINDOW +
+                    arguments for number, build in enumerate(options.builds)]
         for command in commands:
             run(command + FIRST_RUN)
         for number in range(options.pairs):
@@ -133,6 +134,8 @@ def main() -> None:
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--pairs", type=int, default=40, help="rounds (default 40)")
     parser.add_argument("--dir", help="for the cells' files, on a real disk (default $TMPDIR)")
+    parser.add_argument("--settings", type=json.loads, default={}, metavar="JSON",
+                        help="an object with further settings for all replicas")
     parser.add_argument("--judge", action="append", default=[], choices=FIGURES, metavar="FIGURE",
                         help="fail if another build is worse than the first in this figure; may "
                         "be repeated: " + ", ".join(FIGURES))

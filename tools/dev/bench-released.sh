@@ -9,6 +9,7 @@
 # It builds both sides alike, and compares them with tests/bench/pairs.py: the rates of put, get and
 # lock with 256 clients, and the median latency and the replicas' CPU time of one client's put.  A
 # figure fails if its whole confidence range is more than PERCENT (3) worse than the release's.
+# Neither side polls.
 #
 # The default releases are 0.1.0 and 0.3.0.  With 40 pairs, each takes about eight minutes, and
 # nothing else should run meanwhile.  DIR (build-released/) has today's build and the cells' files,
@@ -28,7 +29,7 @@ while [ $# -gt 0 ]; do
         ;;&
     --pairs | --tolerance) options+=("$1" "$2") && shift 2 ;;
     --dir) dir=$2 && shift 2 ;;
-    -h | --help) sed -n '4,15s/^# \{0,1\}//p' "${BASH_SOURCE[0]}" && exit 0 ;;
+    -h | --help) sed -n '4,16s/^# \{0,1\}//p' "${BASH_SOURCE[0]}" && exit 0 ;;
     -*) echo "bench-released.sh: unknown option $1; see --help" >&2 && exit 64 ;;
     *) releases+=("$1") && shift ;;
     esac
@@ -42,13 +43,16 @@ build_measured "$today" "$root" >"$today.log" 2>&1 || { tail -n 40 "$today.log" 
 # compare WORKLOAD CLIENTS OPTION...  Runs last a second, so that they include postponed work.
 compare() {
     printf '\n%s --clients %s, against %s\n' "$1" "$2" "$release"
-    "$root/tests/bench/pairs.py" --dir "$dir" "${options[@]}" "${@:3}" "$old" "$today" -- \
-        "$1" --clients "$2" --seconds 1 || failed=$((failed + 1))
+    "$root/tests/bench/pairs.py" --dir "$dir" --settings "$settings" "${options[@]}" "${@:3}" \
+        "$old" "$today" -- "$1" --clients "$2" --seconds 1 || failed=$((failed + 1))
 }
 
 failed=0
 for release in "${releases[@]}"; do
     old=$("$root/tools/dev/released.sh" --measured "$release") || { echo "$old" && exit 1; }
+    # 0.3.0 polls by default, which buys latency with CPU time, and 0.1.0 can't poll.
+    settings='{}'
+    ! git -C "$root" grep -q poll_us "$release" -- lockd || settings='{"poll_us": 0}'
     for workload in put get lock; do
         compare $workload 256 --judge ops_per_s
     done
