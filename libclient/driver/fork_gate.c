@@ -16,14 +16,14 @@
 
 enum { POLL_NS = 50 * 1000 };
 
-static atomic_int threads_inside, forks;
+static atomic_int threads_inside, threads_waiting, forks;
 static _Atomic int64_t closed_until_ms; /* Only while there are `forks`. */
 static _Thread_local bool has_entered, is_inside, is_forking;
 
 /* glibc's hook for thread-local destructors.  They run before those of pthread keys, which OpenSSL
  * uses. */
-extern int at_thread_exit(void (*function)(void *), void *argument,
-                          void *in_module) __asm__("__cxa_thread_atexit_impl") __attribute__((weak));
+extern int at_thread_exit(void (*function)(void *), void *argument, void *in_module) __asm__(
+    "__cxa_thread_atexit_impl") __attribute__((weak));
 
 static int64_t now_ms(void)
 {
@@ -44,8 +44,13 @@ static void pause_briefly(void)
 
 static void before_fork(void)
 {
+    const int64_t until_ms = now_ms() + FORK_GATE_MS;
+    /* Otherwise a series of forks could keep the gate closed until a session expires. */
+    while (threads_waiting > 0 && now_ms() < until_ms) {
+        pause_briefly();
+    }
     is_forking = true;
-    closed_until_ms = now_ms() + FORK_GATE_MS;
+    closed_until_ms = until_ms;
     forks++;
     while (threads_inside > (int)is_inside && is_closed()) { /* A signal handler may fork. */
         pause_briefly();
@@ -61,6 +66,7 @@ static void in_parent(void)
 static void in_child(void)
 {
     threads_inside = (int)is_inside;
+    threads_waiting = 0;
     forks = 0;
     is_forking = false;
 }
@@ -77,6 +83,19 @@ static void end_thread(void *unused)
     fork_gate_end_thread();
 }
 
+static void enter_after_fork(void)
+{
+    threads_waiting++;
+    do {
+        threads_inside--;
+        while (is_closed()) {
+            pause_briefly();
+        }
+        threads_inside++;
+    } while (is_closed());
+    threads_waiting--;
+}
+
 void fork_gate_enter(void)
 {
     if (!has_entered && at_thread_exit != NULL) {
@@ -84,10 +103,8 @@ void fork_gate_enter(void)
     }
     has_entered = true;
     threads_inside++;
-    while (is_closed() && !is_forking) {
-        threads_inside--;
-        pause_briefly();
-        threads_inside++;
+    if (is_closed() && !is_forking) {
+        enter_after_fork();
     }
     is_inside = true;
 }

@@ -23,7 +23,7 @@
 /* A thread that stays inside until it may leave. */
 struct visitor {
     pthread_t thread;
-    atomic_bool has_waited, is_inside, may_leave;
+    atomic_bool has_waited, oversleeps, is_inside, may_leave;
 };
 
 static struct visitor first, second;
@@ -46,6 +46,9 @@ int nanosleep(const struct timespec *duration, struct timespec *remaining)
     (void)remaining;
     if (self != NULL) {
         self->has_waited = true;
+        while (self->oversleeps) {
+            sched_yield();
+        }
     } else {
         while_fork_waits();
     }
@@ -101,7 +104,7 @@ static void *visit(void *context)
 
 static void start(struct visitor *v)
 {
-    *v = (struct visitor){.may_leave = false};
+    *v = (struct visitor){.oversleeps = v->oversleeps};
     assert_int_equal(pthread_create(&v->thread, NULL, visit, v), 0);
 }
 
@@ -158,6 +161,25 @@ static void test_fork_waits_for_threads_inside_and_admits_no_more(void **state)
     finish(&second);
 }
 
+static void wake_second(void)
+{
+    second.may_leave = true;
+    second.oversleeps = false;
+}
+
+static void test_next_fork_lets_a_waiting_thread_go_first(void **state)
+{
+    (void)state;
+    second.oversleeps = true;
+    start(&first);
+    await(&first.is_inside);
+    assert_int_equal(inside_at_fork(send_second_then_let_first_leave), 0);
+    assert_int_equal(pthread_join(first.thread, NULL), 0);
+    assert_int_equal(inside_at_fork(wake_second), 0);
+    assert_false(second.oversleeps);
+    assert_int_equal(pthread_join(second.thread, NULL), 0);
+}
+
 static void let_time_pass(void)
 {
     seconds++;
@@ -201,6 +223,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_fork_waits_for_threads_inside_and_admits_no_more),
+        cmocka_unit_test(test_next_fork_lets_a_waiting_thread_go_first),
         cmocka_unit_test(test_fork_does_not_wait_forever),
         cmocka_unit_test(test_fork_does_not_wait_for_its_own_thread),
         cmocka_unit_test(test_fork_waits_for_a_lookup),
