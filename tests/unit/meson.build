@@ -65,7 +65,7 @@ foreach unit : [
   ['lockd/steward', [steward_lib, lease_lib, paxos_lib], ['endpoints']],
 ]
   foreach name : unit[2]
-    forks = unit[0] == 'libclient/driver' and name in ['fork', 'group']
+    forks = unit[0] == 'libclient/driver' and name in ['fork', 'fork_gate', 'group']
     test(unit[0] / name,
          executable('test_' + (unit[0] / name).underscorify(), unit[0] / 'test_' + name + '.c',
                     include_directories: root, link_with: unit[1], dependencies: cmocka,
