@@ -20,8 +20,8 @@ static atomic_int threads_inside, threads_waiting, forks;
 static _Atomic int64_t closed_until_ms; /* Only while there are `forks`. */
 static _Thread_local bool has_entered, is_inside, is_forking;
 
-/* glibc's hook for thread-local destructors.  They run before those of pthread keys, which OpenSSL
- * uses. */
+/* Registers a function that glibc calls when the thread exits, before OpenSSL cleans up the
+ * thread's state in a pthread key's destructor.  NULL with other C libraries. */
 extern int at_thread_exit(void (*function)(void *), void *argument, void *in_module) __asm__(
     "__cxa_thread_atexit_impl") __attribute__((weak));
 

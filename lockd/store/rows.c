@@ -316,7 +316,7 @@ static bool put_entry(struct store *store, const struct paxos_entry *entry)
     return store_run(store, STMT_LOG_PUT);
 }
 
-/* Lowers `*last` until the log rows up to it cost about `budget` at most. */
+/* Lowers `*last` to the slot at which the log's total trim_cost() reaches `budget`. */
 static bool limit_trim(struct store *store, uint64_t budget, uint64_t *last)
 {
     sqlite3_stmt *stmt = store->stmt[STMT_LOG_SIZES];
