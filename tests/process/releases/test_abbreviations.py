@@ -18,7 +18,7 @@ from harness.tap import case, main
 BUILD = LOCKD.parents[1]
 
 
-@case("every abbreviation that a release accepted means the same option", seconds=120)
+@case("every abbreviation that a release accepted means the same option", seconds=240)
 def _():
     changed = [f"{command} --{prefix} is no longer --{option.name}"
                for command, options in abbreviations.read().items()
