@@ -14,6 +14,7 @@
 #include <stdatomic.h>
 #include <stddef.h>
 #include <stdlib.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -125,7 +126,8 @@ static int inside_at_fork(void (*while_waiting)(void))
         while_fork_waits = abort;
         fork_gate_enter();
         fork_gate_leave();
-        _exit(first.is_inside + second.is_inside);
+        /* In _exit(), ThreadSanitizer would report the parent's finished threads as leaks. */
+        (void)syscall(SYS_exit_group, first.is_inside + second.is_inside);
     }
     assert_int_equal(waitpid(pid, &status, 0), pid);
     assert_true(WIFEXITED(status));
