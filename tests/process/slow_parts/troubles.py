@@ -8,6 +8,7 @@ Each is a generator that runs once for a pair of measurements, without and with 
 
 import threading
 
+from harness.cell import LOCKCTL, run
 from harness.tap import Threads
 
 SLOW_MS = 50
@@ -74,13 +75,15 @@ def takes_snapshot(cell):
 
 
 def backed_up(cell):
-    """Makes one backup after the other."""
+    """Makes one backup after the other.  Here all replicas would share their disk and processors
+    with lockctl, so the file is in memory, and lockctl runs only when a processor is idle."""
     stop = threading.Event()
     threads = Threads()
 
     def back_up():
         while not stop.is_set():
-            done = cell.lockctl("backup", cell.folder / "backup", timeout=120)
+            done = run("chrt", "--idle", "0", LOCKCTL, "--endpoints", cell.endpoints, "backup",
+                       cell.memory / "backup", timeout=120)
             assert done.returncode == 0, done
 
     yield
