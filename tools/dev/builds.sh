@@ -26,11 +26,15 @@ build_sanitized() {
         "-Dc_args=-g1 -Wno-format-truncation -Wno-nonnull -fsanitize-undefined-trap-on-error"
 }
 
-# build_measured DIR SOURCE builds what tests/bench/pairs.py needs, alike for every release.
+# build_measured DIR SOURCE builds what tests/bench/pairs.py needs, optimized like the Debian
+# packages of that source.  In an existing folder, --buildtype would override -Doptimization.
 build_measured() {
-    { [ -f "$1/build.ninja" ] ||
-        meson setup "$1" "$2" --buildtype=plain -Doptimization=2 -Dtests=disabled; } &&
-        ninja -C "$1" lockd/lockd tools/lockbench
+    local lto=false
+    local -a again=()
+    ! grep -qs b_lto=true "$2/tools/packaging/debian/rules" || lto=true
+    [ ! -f "$1/build.ninja" ] || again=(--reconfigure)
+    meson setup "${again[@]}" "$1" "$2" -Ddebug=false -Doptimization=2 -Db_lto=$lto \
+        -Dtests=disabled && ninja -C "$1" lockd/lockd tools/lockbench
 }
 
 export -f build build_strict build_sanitized
