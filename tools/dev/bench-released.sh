@@ -6,15 +6,15 @@
 #
 #     tools/dev/bench-released.sh [--pairs N] [--tolerance PERCENT] [--dir DIR] [RELEASE]...
 #
-# It builds both sides alike, and compares them with tests/bench/pairs.py: the rates of put, get and
-# lock with 256 clients, and the median latency and the replicas' CPU time of one client's put.  A
-# figure fails if its whole confidence range is more than PERCENT (3) worse than the release's.
-# One client's put is allowed another 10 % if the release doesn't check its files at each commit.
-# Neither side polls.
+# It optimizes each side like its Debian packages, and compares them with tests/bench/pairs.py: the
+# rates of put, get and lock with 256 clients, and the median latency and the replicas' CPU time of
+# one client's put.  A figure fails if its whole confidence range is more than PERCENT (3) worse
+# than the release's.  One client's put is allowed another 6 % if the release doesn't check its
+# files at each commit.  Neither side polls.
 #
-# The default release is 0.3.0.  With 40 pairs, a release takes about eight minutes, and nothing
-# else should run meanwhile.  DIR (build-released/) has today's build and the cells' files, and
-# should be on a real disk.
+# The default releases are 0.1.0 and 0.3.0.  With 40 pairs, each takes about eight minutes, and
+# nothing else should run meanwhile.  DIR (build-released/) has today's build and the cells' files,
+# and should be on a real disk.
 set -uo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -22,7 +22,7 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 . "$root/tools/dev/builds.sh"
 
 # What the four system calls of lockd/store/watch.c add to the CPU time of a lone put.
-readonly FILE_CHECKS_PERCENT=10
+readonly FILE_CHECKS_PERCENT=6
 
 dir=$root/build-released
 pairs=40 tolerance=3 releases=()
@@ -39,7 +39,7 @@ while [ $# -gt 0 ]; do
     *) releases+=("$1") && shift ;;
     esac
 done
-[ ${#releases[@]} -gt 0 ] || releases=(96b7ea5e)
+[ ${#releases[@]} -gt 0 ] || releases=(c09988a 96b7ea5e)
 [[ $pairs =~ ^[0-9]+$ && $tolerance =~ ^[0-9]+$ ]] ||
     { echo "bench-released.sh: --pairs and --tolerance take whole numbers" >&2 && exit 64; }
 
