@@ -198,6 +198,7 @@ struct store {
     bool adopting;        /* Opened with STORE_ADOPT. */
     bool failed;          /* A write or a sync failed: nothing more is written. */
     uint32_t wal_frames;  /* Frames in the WAL that no checkpoint has copied. */
+    uint64_t disk_free_bytes; /* Of the file system, at the last store_free_bytes(). */
     uint64_t chosen_mark; /* As stored. */
     uint64_t applied_slot;
     bool stateless; /* As at the start: no chosen slot of the log will be applied. */

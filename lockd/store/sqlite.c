@@ -30,7 +30,9 @@
 #include <unistd.h>
 
 enum {
-    WAL_BUSY_BYTES = 4 * 1024 * 1024,
+    WAL_BUSY_BYTES = 8 * 1024 * 1024,
+    WAL_TIGHT_BYTES = 4 * 1024 * 1024,
+    DISK_TIGHT_BYTES = 256 * 1024 * 1024,
     WAL_IDLE_BYTES = 1024 * 1024,
     WAL_RESERVE_BYTES = 16 * 1024 * 1024,
     GARBAGE_EVERY = 8, /* Calls of store_maintain() for each deletion, while busy. */
@@ -49,8 +51,7 @@ struct setting {
  *
  *     journal_mode, synchronous  A commit is one sequential write and one sync.  NORMAL would omit
  *                                the sync.
- *     wal_autocheckpoint         The writer runs WAL checkpoints between commits: above
- *                                WAL_BUSY_BYTES, or above WAL_IDLE_BYTES when it has no work.
+ *     wal_autocheckpoint         The writer runs WAL checkpoints between commits; see wal_limit().
  *     journal_size_limit         The WAL is overwritten, not truncated, because a file that doesn't
  *                                grow syncs faster.
  *     mmap_size                  A read error is a return code, not SIGBUS.
@@ -61,7 +62,10 @@ struct setting {
  *     trusted_schema
  *     temp_store                 There are no temporary files.
  *     cache_size                 Requests are served from memory, and a checkpoint writes its rows
- *                                in order.  A larger transaction spills pages into the WAL.
+ *                                in order.
+ *     cache_spill                A usual checkpoint stays in memory until its commit.  If a page
+ *                                changes after it was spilled into the WAL, SQLite rewrites the
+ *                                header of each later frame.
  */
 static const struct setting settings[] = {
     {"locking_mode", "EXCLUSIVE", "exclusive"},
@@ -70,6 +74,7 @@ static const struct setting settings[] = {
     {"trusted_schema", "OFF", "0"},
     {"temp_store", "MEMORY", "2"},
     {"cache_size", "-1024", "-1024"},
+    {"cache_spill", "1000", "1000"},
     {"journal_mode", "WAL", "wal"},
     {"synchronous", "FULL", "2"},
     {"wal_autocheckpoint", "0", "0"},
@@ -447,6 +452,16 @@ void store_close(struct store *store)
 
 /* ----------------------------------------------------------------- maintain */
 
+/* The size above which a WAL checkpoint is due.  Fewer of them mean fewer syncs, and fewer copies
+ * of pages that change often.  But a small `disk_reserve_mib` leaves no room for a large WAL. */
+static uint64_t wal_limit(const struct store *store, bool idle)
+{
+    if (idle) {
+        return WAL_IDLE_BYTES;
+    }
+    return store->disk_free_bytes < DISK_TIGHT_BYTES ? WAL_TIGHT_BYTES : WAL_BUSY_BYTES;
+}
+
 enum store_rc store_maintain(struct store *store, bool idle)
 {
     assert(store->mode == STORE_SERVE);
@@ -463,7 +478,7 @@ enum store_rc store_maintain(struct store *store, bool idle)
         return STORE_IO;
     }
     const uint64_t bytes = (uint64_t)store->wal_frames * WAL_FRAME;
-    if (bytes <= (idle ? WAL_IDLE_BYTES : WAL_BUSY_BYTES)) {
+    if (bytes <= wal_limit(store, idle)) {
         return STORE_OK;
     }
     return store_restart_wal(store, /* truncate= */ false) == STORE_OK ? STORE_OK : STORE_IO;
@@ -489,6 +504,7 @@ uint64_t store_free_bytes(struct store *store)
         return 0;
     }
     const uint64_t disk = (uint64_t)fs.f_bavail * fs.f_frsize;
+    store->disk_free_bytes = disk;
     sqlite3_stmt *stmt = store->stmt[STMT_FREELIST];
     uint64_t pages = 0;
     if (sqlite3_step(stmt) == SQLITE_ROW) {

@@ -269,8 +269,9 @@ enum store_rc store_write(struct store *store, const struct store_batch *batches
                           uint32_t count);
 
 /* Maintenance, which may be called at any time between commits.  Runs a checkpoint if the WAL
- * is larger than 4 MiB or, when `idle`, 1 MiB.  Deletes a part of the garbage: rows that ended
- * snapshots have left in the tables. */
+ * is larger than 1 MiB when `idle`, otherwise 4 MiB, or 8 MiB if store_free_bytes() last found
+ * ample space.  Deletes a part of the garbage: rows that ended snapshots have left in the
+ * tables. */
 enum store_rc store_maintain(struct store *store, bool idle);
 
 /* Are the store's files still in place?  store_write() checks that too; call this regularly for

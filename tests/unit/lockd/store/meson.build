@@ -9,7 +9,7 @@ store_env = environment({'CMOCKA_MESSAGE_OUTPUT': 'TAP', 'LOCKDUMP': lockdump_ex
                          'MALLOC_PERTURB_': '0'})
 # `faults` fails each call to the disk in turn.
 foreach name : ['store', 'damage', 'drive', 'faults', 'peers', 'scrub', 'snapshot', 'writer',
-                'lockdump', 'loss', 'survey']
+                'lockdump', 'loss', 'survey', 'wal']
   test(name, executable('test_store_' + name, 'test_' + name + '.c', include_directories: root,
                         link_with: [store_scene_lib, store_lib, lease_lib, paxos_lib],
                         dependencies: [cmocka, sqlite, threads]),

@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * test_wal.c -- how much space and how many writes the WAL takes.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <sys/statvfs.h>
+
+#include <cmocka.h>
+
+#include "tests/unit/lockd/store/drive.h"
+#include "tests/unit/lockd/store/scene.h"
+
+enum { MIB = 1024 * 1024, ENTRY_BYTES = 100000 };
+
+static struct drive *drive;
+static struct store *store;
+static char dir[SCENE_PATH];
+static uint64_t free_mib;
+
+int fstatvfs(int fd, struct statvfs *fs)
+{
+    (void)fd;
+    *fs = (struct statvfs){.f_frsize = MIB, .f_bavail = free_mib};
+    return 0;
+}
+
+static int open_store(void **state)
+{
+    (void)state;
+    char detail[512];
+    scene_make_dir(dir);
+    drive = drive_new(dir);
+    assert_int_equal(scene_init(dir, detail, sizeof(detail)), STORE_OK);
+    store = scene_open(dir);
+    return 0;
+}
+
+static int remove_store(void **state)
+{
+    (void)state;
+    store_close(store);
+    drive_free(drive);
+    scene_remove_dir(dir);
+    return 0;
+}
+
+/* Returns the WAL's size in whole MiB, after 12 MB of commits without a pause. */
+static size_t busy_wal_mib(void)
+{
+    static uint8_t data[ENTRY_BYTES];
+    for (uint64_t round = 1; round <= 120; round++) {
+        const struct paxos_entry entry = scene_entry(/* slot= */ 1, round, data, sizeof(data));
+        const struct store_batch batch = {.entries = &entry, .entries_count = 1};
+        assert_int_equal(store_write(store, &batch, 1), STORE_OK);
+        assert_int_equal(store_maintain(store, /* idle= */ false), STORE_OK);
+    }
+    size_t size = 0;
+    assert_non_null(drive_read_disk(drive, "store.db-wal", &size));
+    return size / MIB;
+}
+
+static void the_wal_is_large_only_with_ample_space(void **state)
+{
+    (void)state;
+    free_mib = 255;
+    (void)store_free_bytes(store);
+    assert_int_equal(busy_wal_mib(), 4);
+    free_mib = 256;
+    (void)store_free_bytes(store);
+    assert_int_equal(busy_wal_mib(), 8);
+}
+
+/* Like a checkpoint, it exceeds SQLite's cache, and finally changes its first pages again. */
+static void a_commit_of_3_mb_takes_few_writes(void **state)
+{
+    (void)state;
+    enum { SLOTS = 30 };
+    static uint8_t data[SLOTS + 1][ENTRY_BYTES];
+    struct paxos_entry entries[SLOTS + 1];
+    for (uint64_t i = 0; i <= SLOTS; i++) {
+        entries[i] = scene_entry(1 + i % SLOTS, /* round= */ 1 + i / SLOTS, data[i], ENTRY_BYTES);
+    }
+    const struct store_batch batch = {.entries = entries, .entries_count = SLOTS + 1};
+    drive_begin(drive, DRIVE_GOOD, /* at= */ 0);
+    assert_int_equal(store_write(store, &batch, 1), STORE_OK);
+    assert_in_range(drive_calls(drive), 1, 60);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, open_store, remove_store)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(the_wal_is_large_only_with_ample_space),
+        TEST(a_commit_of_3_mb_takes_few_writes),
+    };
+    drive_register();
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
