@@ -271,8 +271,8 @@ enum lockd_rc client_execute_async(struct lockd_client *client, struct lockd_ses
         return rc;
     }
     request = client_full_request(client, request, &full);
-    return CLIENT_ASYNC(client, engine_call(client->engine, driver_now_ms(), session, request,
-                                            timeout_ms, done, context));
+    return CLIENT_ASYNC(client, engine_call(client->engine, client->driver.looked_ms, session,
+                                            request, timeout_ms, done, context));
 }
 
 struct wire_request client_put_request(const char *name, const void *content, size_t size,

@@ -315,11 +315,11 @@ static bool deliver(struct lockd_client *client, uint64_t until_ms)
     return !late;
 }
 
-/* Processes what is ready, then its callbacks, then what these request.  The client must be
- * locked. */
+/* Processes what is ready, then its callbacks, then what these request.  Lock the client and
+ * call driver_look() first, as client_lock() does. */
 static void turn(struct lockd_client *client)
 {
-    const uint64_t until_ms = driver_now_ms() + CALLBACKS_MS;
+    const uint64_t until_ms = client->driver.looked_ms + CALLBACKS_MS;
     bool all;
     client->processing = true;
     driver_turn(&client->driver, client->engine);
@@ -357,6 +357,7 @@ static void run(struct lockd_client *client)
         pthread_mutex_unlock(&client->mutex);
         (void)poll(&ready, 1, -1);
         pthread_mutex_lock(&client->mutex);
+        driver_look(&client->driver, client->engine);
         turn(client);
         if (client_is_forked(client)) {
             return;

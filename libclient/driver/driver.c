@@ -236,7 +236,6 @@ static void tick(struct engine *e, uint64_t now_ms)
 
 void driver_turn(struct driver *d, struct engine *e)
 {
-    driver_look(d, e);
     /* With one cell, usually an answer has arrived, and the socket is all that needs reading.
      * Anything else that is ready starts the next turn. */
     if (d->subchannels_count > 0 || d->entry_channel.connection.state != CONNECTION_OPEN ||

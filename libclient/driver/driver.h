@@ -63,7 +63,8 @@ uint64_t driver_wake_at_ms(struct engine *e);
  * blocking. */
 void driver_apply(struct driver *d, struct engine *e);
 
-/* Processes what is ready, without blocking, then calls driver_apply(). */
+/* Processes what is ready, without blocking, then calls driver_apply().  Call driver_look()
+ * first. */
 void driver_turn(struct driver *d, struct engine *e);
 
 /* Makes the epoll descriptor readable, until the next driver_turn(). */

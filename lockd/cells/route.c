@@ -182,6 +182,7 @@ static void on_ready(struct ev_loop *ev, ev_io *io, int events)
     (void)ev;
     (void)events;
     struct route *r = io->data;
+    driver_look(&r->driver, r->engine);
     driver_turn(&r->driver, r->engine);
     take_events(r, clock_boottime_ms());
 }
