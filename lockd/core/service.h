@@ -37,8 +37,8 @@ enum {
                                          * refused before. */
     SERVICE_PROPOSE_DELAY_MS = 2,       /* How long a command may wait for others to share its
                                          * slot. */
-    SERVICE_SET_BYTES = 2048 * 1024,    /* Average size of the changed rows at which they are
-                                         * written to the tables. */
+    SERVICE_SET_BYTES = 1024 * 1024,    /* Average size of the changed rows at which they are
+                                         * written to the tables.  No vote is written meanwhile. */
     SERVICE_SET_MS = 1000,              /* Changes are written after this time at the latest. */
     SERVICE_CELL_MAX = STORE_CELL_MAX,
     SERVICE_WATCHES_PAGE = 1000,   /* Watches set by one request. */
