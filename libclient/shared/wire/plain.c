@@ -7,7 +7,8 @@
  * the two.
  *
  * It works on a copy of the line that ends with a NUL.  No rule accepts a NUL, so no step has
- * to check for the end of the line.  Escapes are decoded in place.
+ * to check for the end of the line.  Escapes are decoded in place.  Each take_...() function
+ * returns the position after what it has parsed, or NULL if that is not in the plain form.
  *
  * The parser exists because jansson's allocations would take a quarter of a busy master's time, and
  * jansson's allocator is global to the process, so a library can't replace it.  It is incomplete on
@@ -19,18 +20,18 @@
 
 enum {
     DIGITS_MAX = 15,   /* Every number with this many digits is below 2^53. */
-    MEMBERS_MAX = 64,  /* Of an object.  Each name is compared with all before it. */
+    MEMBERS_MAX = 64,  /* Of an object.  A name may be compared with all before it. */
     VALUES_FIRST = 64, /* Initial capacity; more than most lines need. */
 };
 
 struct plain {
     struct wire_memory *memory;
-    char *at, *end;
+    const char *end;
     struct wire_text id; /* Points into the copy. */
 };
 
-struct wire_value *wire_value_add(struct wire_memory *m, enum wire_type type,
-                                  struct wire_text name)
+inline struct wire_value *wire_value_add(struct wire_memory *m, enum wire_type type,
+                                         struct wire_text name)
 {
     if (m->values_count == m->values_capacity) {
         const uint32_t capacity =
@@ -47,22 +48,12 @@ struct wire_value *wire_value_add(struct wire_memory *m, enum wire_type type,
     return value;
 }
 
-static void skip_blanks(struct plain *p)
+static char *skip_blanks(char *at)
 {
-    while (*p->at == ' ' || *p->at == '\t' || *p->at == '\r' || *p->at == '\n') {
-        p->at++;
+    while (*at <= ' ' && (*at == ' ' || *at == '\t' || *at == '\r' || *at == '\n')) {
+        at++;
     }
-}
-
-/* If `c` comes next, skips it and the blanks after it. */
-static bool skip(struct plain *p, char c)
-{
-    if (*p->at != c) {
-        return false;
-    }
-    p->at++;
-    skip_blanks(p);
-    return true;
+    return at;
 }
 
 /* ------------------------------------------------------------------ scalars */
@@ -86,157 +77,159 @@ static char unescaped(char c)
     }
 }
 
-/* Moves the next `size` bytes to `*to`, and advances both positions. */
-static void move_bytes(struct plain *p, char **to, size_t size)
+/* Continues a string at its first byte that isn't plain, and adds the rest to `text`. */
+static char *take_string_rest(const struct plain *p, char *at, struct wire_text *text)
 {
-    if (*to != p->at) {
-        memmove(*to, p->at, size);
-    }
-    *to += size;
-    p->at += size;
-}
-
-static bool take_string(struct plain *p, struct wire_text *ret_text)
-{
-    if (*p->at != '"') {
-        return false;
-    }
-    char *const from = ++p->at;
-    char *to = from;
-    for (;;) {
-        move_bytes(p, &to, wire_plain_run(p->at, (size_t)(p->end - p->at)));
-        const unsigned char c = (unsigned char)*p->at;
-        if (c == '"') {
-            break;
-        }
-        if (c == '\\') {
-            *to = unescaped(p->at[1]);
-            p->at += 2;
+    char *to = at;
+    while (*at != '"') {
+        if (*at == '\\') {
+            *to = unescaped(at[1]);
             if (*to++ == 0) {
-                return false;
+                return NULL;
             }
+            at += 2;
             continue;
         }
         uint32_t point;
-        const size_t size =
-            c == 0x7f ? 1 : wire_utf8_size(p->at, (size_t)(p->end - p->at), &point);
+        const size_t left = (size_t)(p->end - at);
+        size_t size = wire_plain_run(at, left);
         if (size == 0) {
-            return false;
+            size = *at == 0x7f ? 1 : wire_utf8_size(at, left, &point);
         }
-        move_bytes(p, &to, size);
+        if (size == 0) {
+            return NULL;
+        }
+        if (to != at) {
+            memmove(to, at, size);
+        }
+        to += size;
+        at += size;
     }
-    p->at++;
-    *ret_text = wire_text_of(from, (size_t)(to - from));
-    return true;
+    text->size = (size_t)(to - text->data);
+    return at + 1;
 }
 
-static bool take_integer(struct plain *p, struct wire_value *value)
+static inline char *take_string(const struct plain *p, char *at, struct wire_text *ret_text)
 {
-    const bool negative = *p->at == '-';
-    const char *const first = p->at + negative;
+    if (*at++ != '"') {
+        return NULL;
+    }
+    const size_t size = wire_plain_run(at, (size_t)(p->end - at));
+    *ret_text = wire_text_of(at, size);
+    return at[size] == '"' ? at + size + 1 : take_string_rest(p, at + size, ret_text);
+}
+
+static char *take_integer(char *at, int64_t *ret_integer)
+{
+    const bool negative = *at == '-';
+    const char *const first = at + negative;
     int64_t number = 0;
-    for (p->at += negative; *p->at >= '0' && *p->at <= '9'; p->at++) {
-        if (p->at - first == DIGITS_MAX) {
-            return false;
+    for (at += negative; *at >= '0' && *at <= '9'; at++) {
+        if (at - first == DIGITS_MAX) {
+            return NULL;
         }
-        number = number * 10 + (*p->at - '0');
+        number = number * 10 + (*at - '0');
     }
-    value->integer = negative ? -number : number;
-    return p->at > first && (*first != '0' || p->at == first + 1);
+    *ret_integer = negative ? -number : number;
+    return at > first && (*first != '0' || at == first + 1) ? at : NULL;
 }
 
-static bool take_word(struct plain *p, const char *word, size_t size)
+static char *take_word(char *at, const char *word)
 {
-    if (strncmp(p->at, word, size) != 0) {
-        return false;
-    }
-    p->at += size;
-    return true;
+    return strncmp(at, word, strlen(word)) == 0 ? at + strlen(word) : NULL;
 }
 
 /* ---------------------------------------------------- arrays, objects, lines */
 
-static bool take_value(struct plain *p, struct wire_text name, uint32_t depth);
+static char *take_parts(struct plain *p, char *at, char close, uint32_t depth);
 
-static bool is_new(const struct wire_value *object, struct wire_text name)
+static inline char *take_value(struct plain *p, char *at, struct wire_value *value, uint32_t depth)
 {
+    switch (*at) {
+    case '"':
+        value->type = WIRE_TYPE_STRING;
+        return take_string(p, at, &value->text);
+    case '{':
+        value->type = WIRE_TYPE_OBJECT;
+        return take_parts(p, at, '}', depth);
+    case '[':
+        value->type = WIRE_TYPE_ARRAY;
+        return take_parts(p, at, ']', depth);
+    case 't':
+        value->type = WIRE_TYPE_TRUE;
+        return take_word(at, "true");
+    case 'f':
+        value->type = WIRE_TYPE_FALSE;
+        return take_word(at, "false");
+    case 'n':
+        return take_word(at, "null");
+    default:
+        value->type = WIRE_TYPE_INTEGER;
+        return take_integer(at, &value->integer);
+    }
+}
+
+/* Whether no earlier member has this name.  `seen` is a Bloom filter of their names, which saves
+ * most of the searches. */
+static bool is_new(const struct wire_value *object, struct wire_text name, uint64_t *seen)
+{
+    const size_t hash = name.size == 0 ? 0 : name.size * 7 + (unsigned char)name.data[0];
+    const uint64_t bit = UINT64_C(1) << hash % 64;
+    if ((*seen & bit) == 0) {
+        *seen |= bit;
+        return true;
+    }
     const struct wire_value *member = wire_first(object);
     for (uint32_t i = 0; i < object->count; i++, member = wire_next(member)) {
         if (wire_text_is(member->name, name.data, name.size)) {
             return false;
         }
     }
-    return object->count < MEMBERS_MAX;
-}
-
-static bool take_member(struct plain *p, uint32_t object, uint32_t depth)
-{
-    struct wire_text name;
-    if (!take_string(p, &name) || !is_new(&p->memory->values[object], name)) {
-        return false;
-    }
-    skip_blanks(p);
-    if (!skip(p, ':')) {
-        return false;
-    }
-    const char *const from = p->at;
-    const bool taken = take_value(p, name, depth);
-    if (depth == 2 && WIRE_TEXT_IS(name, "id")) {
-        p->id = wire_text_of(from, (size_t)(p->at - from));
-    }
-    return taken;
-}
-
-/* Parses the elements of an array or object, up to `close`. */
-static bool take_parts(struct plain *p, enum wire_type type, char close, uint32_t depth)
-{
-    const uint32_t parent = p->memory->values_count - 1;
-    p->at++;
-    skip_blanks(p);
-    while (*p->at != close) {
-        if (p->memory->values[parent].count > 0 && !skip(p, ',')) {
-            return false;
-        }
-        if (type == WIRE_TYPE_OBJECT ? !take_member(p, parent, depth + 1)
-                                     : !take_value(p, wire_text_of(NULL, 0), depth + 1)) {
-            return false;
-        }
-        p->memory->values[parent].count++;
-        skip_blanks(p);
-    }
-    p->at++;
-    p->memory->values[parent].span = p->memory->values_count - parent;
     return true;
 }
 
-static bool take_value(struct plain *p, struct wire_text name, uint32_t depth)
+/* Parses a member of `object` up to its value. */
+static char *take_name(const struct plain *p, char *at, const struct wire_value *object,
+                       uint64_t *seen, struct wire_text *ret_name)
 {
-    struct wire_value *value = wire_value_add(p->memory, WIRE_TYPE_NULL, name);
-    if (value == NULL || depth > WIRE_DEPTH_MAX) {
-        return false;
+    at = take_string(p, at, ret_name);
+    if (at == NULL || object->count == MEMBERS_MAX || !is_new(object, *ret_name, seen)) {
+        return NULL;
     }
-    switch (*p->at) {
-    case '"':
-        value->type = WIRE_TYPE_STRING;
-        return take_string(p, &value->text);
-    case '{':
-        value->type = WIRE_TYPE_OBJECT;
-        return take_parts(p, WIRE_TYPE_OBJECT, '}', depth);
-    case '[':
-        value->type = WIRE_TYPE_ARRAY;
-        return take_parts(p, WIRE_TYPE_ARRAY, ']', depth);
-    case 't':
-        value->type = WIRE_TYPE_TRUE;
-        return take_word(p, "true", 4);
-    case 'f':
-        value->type = WIRE_TYPE_FALSE;
-        return take_word(p, "false", 5);
-    case 'n':
-        return take_word(p, "null", 4);
-    default:
-        value->type = WIRE_TYPE_INTEGER;
-        return take_integer(p, value);
+    at = skip_blanks(at);
+    return *at == ':' ? skip_blanks(at + 1) : NULL;
+}
+
+/* Parses the elements of the last value, an array or object that ends with `close`. */
+static char *take_parts(struct plain *p, char *at, char close, uint32_t depth)
+{
+    struct wire_memory *m = p->memory;
+    const uint32_t parent = m->values_count - 1;
+    uint64_t seen = 0;
+    for (at = skip_blanks(at + 1); *at != close; at = skip_blanks(at)) {
+        struct wire_value *value = wire_value_add(m, WIRE_TYPE_NULL, wire_text_of(NULL, 0));
+        if (value == NULL || depth >= WIRE_DEPTH_MAX ||
+            (m->values[parent].count > 0 && *at++ != ',')) {
+            return NULL;
+        }
+        at = skip_blanks(at);
+        char *const from =
+            close == '}' ? take_name(p, at, &m->values[parent], &seen, &value->name) : at;
+        if (from == NULL) {
+            return NULL;
+        }
+        const bool is_id = depth == 1 && WIRE_TEXT_IS(value->name, "id");
+        at = take_value(p, from, value, depth + 1);
+        if (at == NULL) {
+            return NULL;
+        }
+        if (is_id) {
+            p->id = wire_text_of(from, (size_t)(at - from));
+        }
+        m->values[parent].count++;
     }
+    m->values[parent].span = m->values_count - parent;
+    return at + 1;
 }
 
 static bool copy_line(struct wire_memory *m, struct wire_text line)
@@ -260,14 +253,17 @@ bool wire_plain_load(struct wire_memory *m, struct wire_text line, struct wire_t
     if (line.size == 0 || !copy_line(m, line)) {
         return false;
     }
-    struct plain p = {.memory = m, .at = m->line, .end = m->line + line.size};
-    skip_blanks(&p);
-    if (*p.at != '{' || !take_value(&p, wire_text_of(NULL, 0), /* depth= */ 1)) {
+    struct plain p = {.memory = m, .end = m->line + line.size};
+    char *at = skip_blanks(m->line);
+    if (*at != '{' || wire_value_add(m, WIRE_TYPE_OBJECT, wire_text_of(NULL, 0)) == NULL) {
         return false;
     }
-    skip_blanks(&p);
+    at = take_parts(&p, at, '}', /* depth= */ 1);
+    if (at == NULL) {
+        return false;
+    }
     /* Take the id from the line itself, because escapes were decoded in the copy. */
     *ret_id =
         p.id.size == 0 ? p.id : wire_text_of(line.data + (p.id.data - m->line), p.id.size);
-    return p.at == p.end;
+    return skip_blanks(at) == p.end;
 }

@@ -25,6 +25,9 @@ static const char *const plain_lines[] = {
     "\"0123456789abcdef-0123456789abcdef0123456789abcdef\",\"request\":4,\"ack\":[1,[3,3]]}}",
     "{\"jsonrpc\":\"2.0\",\"id\":3,\"result\":{\"stat\":{\"kind\":\"file\",\"size\":1},"
     "\"index\":[7,1]}}",
+    /* Names that the filter for repeated names can't tell apart, and the deepest nesting. */
+    "{\"ab\":{\"ab\":1,\"ac\":2},\"ac\":{\"id\":3},\"\":4}",
+    "{\"a\":[[[[[[[[[[[[[[1]]]]]]]]]]]]]]}",
 };
 
 /* Valid or not, plain.c must leave these lines to jansson. */
@@ -40,6 +43,9 @@ static const char *const other_lines[] = {
     "{,\"a\":1}",
     "{\"a\":[1,]}",
     "{\"a\":1,\"a\":2}",
+    "{\"ab\":1,\"ac\":{\"b\":2},\"d\":3,\"ac\":4}",
+    "{\"/\":1,\"\\/\":2}",
+    "{\"\":1,\"\":2}",
     "{\"a\":01}",
     "{\"a\":-}",
     "{\"a\":1.5}",
@@ -54,6 +60,7 @@ static const char *const other_lines[] = {
     "{\"a\":\"\\",
     "{\"a\":tru}",
     "{\"a\":truer}",
+    "{\"a\":[[[[[[[[[[[[[[[1]]]]]]]]]]]]]]]}",
     "{\"a\":[[[[[[[[[[[[[[[[1]]]]]]]]]]]]]]]]}",
 };
 
