@@ -4,12 +4,12 @@
  */
 #include "lease/state/prefetch.h"
 
+#include "paxos/base/prefetch.h"
 #include "paxos/base/pure.h"
 
 enum {
     SUBTREE_LEVELS = 6,
     SUBTREE_MAX = 512,
-    CACHE_LINE = 64,
     SESSION_SIZE = sizeof(struct session) + CACHE_LINE, /* With a usual label and principal. */
     NODE_READ_SIZE = sizeof(struct node) - offsetof(struct node, parent) + 16, /* With a name. */
     SESSIONS_IN_CACHE = 16 * 1024, /* So few are used often enough to stay there. */
@@ -20,14 +20,6 @@ struct subtree {
     uint32_t count;
     uint64_t last_id;
 };
-
-static void prefetch(const void *object, size_t size)
-{
-    for (size_t at = 0; at < size; at += CACHE_LINE) {
-        __builtin_prefetch((const char *)object + at);
-    }
-    __builtin_prefetch((const char *)object + size - 1);
-}
 
 /* Loads the records of `size` bytes in a small subtree that has `record` or its successor. */
 static void load_subtree(const struct record *record, size_t size, struct subtree *t)

@@ -11,6 +11,7 @@
 #include "libclient/driver/fork_gate.h"
 #include "libclient/driver/options.h"
 #include "libclient/driver/raw.h"
+#include "paxos/base/prefetch.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -322,6 +323,7 @@ static void turn(struct lockd_client *client)
     const uint64_t until_ms = client->driver.looked_ms + CALLBACKS_MS;
     bool all;
     client->processing = true;
+    engine_prefetch(client->engine);
     driver_turn(&client->driver, client->engine);
     do {
         all = deliver(client, until_ms);
@@ -509,6 +511,8 @@ int lockd_timeout_ms(const struct lockd_client *client)
 
 void lockd_process(struct lockd_client *client)
 {
+    /* The small members of the client, its driver and its connection are adjacent. */
+    prefetch(client, offsetof(struct lockd_client, driver.entry_channel.connection.address));
     if (!client_lock(client)) {
         return;
     }

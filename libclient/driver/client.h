@@ -31,7 +31,6 @@ struct lockd_client {
         changed;           /* Signalled after each callback, and when `blocking_calls` falls. */
     pthread_cond_t turned; /* Signalled after each turn, for waits in events.c. */
     struct engine *engine;
-    struct driver driver;
     pthread_t thread; /* The library's own, or the last one that drove the client. */
     uint64_t acting_for; /* The caller whose callback is running; 0: none. */
     bool threaded;
@@ -40,6 +39,7 @@ struct lockd_client {
     bool freeing;            /* lockd_client_free() was called. */
     bool freed_inside;       /* It was called within a callback. */
     uint32_t blocking_calls; /* Synchronous calls under way. */
+    struct driver driver;    /* Last, because it ends with a large buffer. */
 };
 
 static inline bool client_is_forked(const struct lockd_client *client)

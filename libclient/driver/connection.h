@@ -49,10 +49,10 @@ struct connection {
     struct resolve *lookup;        /* NULL: no name is being resolved. */
     struct addrinfo *addresses;    /* All addresses of the host. */
     struct addrinfo *next_address; /* The first that was not tried yet. */
+    struct tls_stream *tls;        /* NULL on a plain connection, and before the handshake. */
     char address[ENGINE_ADDRESS_MAX];
     char host[ENGINE_ADDRESS_MAX]; /* The replica's host; "" for a local socket. */
     struct tls_ticket *ticket;     /* For the next connection to this address; NULL: none. */
-    struct tls_stream *tls;        /* NULL on a plain connection, and before the handshake. */
     /* In the state NONE: why the connection failed; "" if it didn't. */
     char why[CONNECTION_WHY_MAX];
     /* The connection failed because of TLS, the credential, or the permissions of a local

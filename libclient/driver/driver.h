@@ -20,14 +20,14 @@
 
 struct driver {
     int epoll, timer, wake;
-    struct engine_channel entry_channel;
-    struct engine_channel
-        *subchannels[ENGINE_SUBENGINES_MAX]; /* One for each subengine; owned. */
     uint32_t subchannels_count;
     bool woken;        /* driver_wake() was called since the last turn that saw it. */
     uint64_t armed_ms; /* The timer expires before that; ENGINE_NEVER: not set. */
     struct pauses pauses;
     uint64_t looked_ms; /* When driver_look() was last called. */
+    struct engine_channel entry_channel;
+    struct engine_channel
+        *subchannels[ENGINE_SUBENGINES_MAX]; /* One for each subengine; owned. */
     struct channel_shared shared;
 };
 

@@ -437,6 +437,9 @@ static void count_sent(struct call *c, bool sent)
 {
     struct engine *e = c->engine;
     const size_t one = sent ? 1 : (size_t)-1;
+    if (sent || e->newest_sent == c) {
+        e->newest_sent = sent ? c : NULL;
+    }
     e->in_flight += one;
     e->answers_due += c->waits ? 0 : one;
     e->commands_due += c->command_bytes > 0 ? one : 0;

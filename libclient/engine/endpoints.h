@@ -48,7 +48,6 @@ struct endpoint {
 };
 
 struct endpoints {
-    struct endpoint endpoints[ENGINE_ENDPOINTS_MAX];
     uint32_t count;
     uint32_t current;  /* Index of the endpoint to use. */
     uint32_t round_at; /* Index at which the round continues after a hint. */
@@ -60,6 +59,7 @@ struct endpoints {
     uint64_t epoch;    /* Highest epoch known. */
     uint64_t slot;     /* Applied slot of the newest list of members. */
     uint64_t random_state;
+    struct endpoint endpoints[ENGINE_ENDPOINTS_MAX];
 };
 
 /* `endpoints` is "host[:port],unix:/path,...".  Blanks around an endpoint, and commas without

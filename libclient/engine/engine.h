@@ -189,6 +189,10 @@ void engine_sent(struct engine *e, uint64_t now_ms, uint64_t link, size_t size);
 void engine_received(struct engine *e, uint64_t now_ms, uint64_t link, const void *data,
                      size_t size);
 
+/* Optional: loads what a reply will need into the processor's cache.  Call it before reading the
+ * socket, so that the cache misses overlap with each other and with the system call. */
+void engine_prefetch(const struct engine *e);
+
 /* Runs the timers that are due. */
 void engine_tick(struct engine *e, uint64_t now_ms);
 

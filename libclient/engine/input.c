@@ -8,6 +8,8 @@
  */
 #include "libclient/engine/internal.h"
 
+#include "paxos/base/prefetch.h"
+
 #include <assert.h>
 #include <string.h>
 
@@ -137,6 +139,9 @@ static void on_line(struct engine *e, uint64_t now_ms, const char *line, const c
     if (c == NULL) {
         return; /* The client no longer waits for this reply. */
     }
+    prefetch(c->answer, sizeof *c->answer);
+    prefetch(c->session, offsetof(struct lockd_session, cache));
+    prefetch(c->lock, sizeof *c->lock);
     struct wire_reply reply;
     char detail[WIRE_DETAIL_MAX];
     if (!wire_parse_reply(&e->memory, c->request.method, text, &reply, detail)) {
@@ -190,4 +195,16 @@ void input_received(struct engine *e, uint64_t now_ms, const void *data, size_t 
         e->link.received_ms = now_ms;
         on_bytes(e, now_ms, data, (const char *)data + size);
     }
+}
+
+void engine_prefetch(const struct engine *e)
+{
+    enum { USUAL_REQUEST = 192 };
+    prefetch(e, offsetof(struct engine, endpoints.endpoints));
+    prefetch(e->newest_sent, sizeof *e->newest_sent);
+    prefetch(e->slots.items, sizeof *e->slots.items);
+    prefetch(e->slots.free, CACHE_LINE);
+    prefetch(e->timers.heap.links, sizeof *e->timers.heap.links);
+    prefetch(e->link.out.data, USUAL_REQUEST);
+    wire_memory_prefetch(&e->memory);
 }

@@ -208,10 +208,10 @@ struct lockd_observer {
 struct engine {
     struct engine_config config;
     char *label;
-    struct endpoints endpoints;
     struct link link;
     struct timers timers;
     struct slots slots; /* Calls that were sent. */
+    const struct call *newest_sent; /* For engine_prefetch(); NULL: it is no longer SENT. */
     struct call_queue urgent;
     struct call_queue common;
     struct call_queue replica_reads;
@@ -220,7 +220,6 @@ struct engine {
     struct list observers;
     struct engine_watches watches;
     struct list events;                         /* Of struct event_node. */
-    struct list caching[ENGINE_CACHING_CHAINS]; /* Sessions with a cache, by id. */
     struct position newest_position;            /* In any answer, except to stale reads. */
     uint64_t newest_revision; /* In any event or answer, except to stale reads.  Other reads
                                * must not return an older state. */
@@ -240,8 +239,6 @@ struct engine {
     bool closed;
     struct wire_memory memory;
     struct engine_request request; /* The last one returned by engine_request(). */
-    char trouble[ENGINE_ERROR_TEXT_MAX];
-    char cell[ENGINE_CELL_MAX]; /* Name of the cell found first; "": none yet. */
     /* The engine that the program created, which has the queue of events.  Outside a group, and
      * in the entry engine, this points to the engine itself. */
     struct engine *entry_engine;
@@ -249,9 +246,15 @@ struct engine {
     struct group_engine in_group;
     struct nearby nearby;
     struct engine *nearby_of; /* The engine whose second connection this one has; NULL: none. */
+    uint32_t subengines_count;
+
+    /* Large arrays that most calls don't use.  engine_prefetch() loads everything before them. */
+    struct endpoints endpoints;
     /* In the entry engine: all other engines, in the order of their creation. */
     struct engine *subengines[ENGINE_SUBENGINES_MAX];
-    uint32_t subengines_count;
+    struct list caching[ENGINE_CACHING_CHAINS]; /* Sessions with a cache, by id. */
+    char trouble[ENGINE_ERROR_TEXT_MAX];
+    char cell[ENGINE_CELL_MAX]; /* Name of the cell found first; "": none yet. */
 };
 
 static inline uint64_t deadline_after(uint64_t now_ms, int timeout_ms)

@@ -53,7 +53,7 @@ void silence_request_sent(struct engine *e, uint64_t now_ms)
     if (e->in_flight == 1) {
         l->received_ms = now_ms;
     }
-    if (l->probe->state != CALL_SENT) {
+    if (l->idle_probes > 0 && l->probe->state != CALL_SENT) {
         l->idle_probes = 0;
     }
     const uint64_t check_ms = now_ms + silence_timeout_ms(e, now_ms);

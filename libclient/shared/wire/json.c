@@ -12,6 +12,9 @@
  */
 #include "libclient/shared/wire/json.h"
 
+#include "paxos/base/min_max.h"
+#include "paxos/base/prefetch.h"
+
 #include <assert.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -31,6 +34,14 @@ void wire_memory_free(struct wire_memory *m)
     free(m->values);
     free(m->line);
     *m = (struct wire_memory){.root = NULL};
+}
+
+void wire_memory_prefetch(const struct wire_memory *m)
+{
+    enum { SHORT_LINE = 512, SHORT_LINE_VALUES = 32 };
+    prefetch(m->line, min_of(m->line_capacity, SHORT_LINE));
+    prefetch(m->values, min_of(m->values_count, SHORT_LINE_VALUES) * sizeof *m->values);
+    prefetch(m->scratch, min_of(m->scratch_capacity, CACHE_LINE));
 }
 
 char *wire_scratch(struct wire_memory *m, size_t size)

@@ -85,6 +85,9 @@ struct wire_memory {
 void wire_memory_reset(struct wire_memory *m);
 void wire_memory_free(struct wire_memory *m);
 
+/* Loads as much as a short line needs into the processor's cache. */
+void wire_memory_prefetch(const struct wire_memory *m);
+
 /* ---------------------------------------------------------------- requests */
 
 enum wire_kind { WIRE_KIND_NONE, WIRE_FILE, WIRE_DIRECTORY };
