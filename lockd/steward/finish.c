@@ -132,6 +132,7 @@ static bool leaving_order(struct steward *s, struct bytes text, struct group_ord
         *ret_order = (struct group_order){.step = GROUP_OPEN, .open.seal = report->seal};
         return bytes_equal(text, report->map);
     }
+    s->term.own_seal_epoch = map.epoch;
     *ret_order = (struct group_order){
         .step = GROUP_SEAL,
         .seal.map = text,

@@ -52,6 +52,7 @@ struct term {
     struct stall change, migration;
     uint64_t change_patience_ms;
     uint64_t map_epoch; /* The epoch of the map in force at the previous tick. */
+    uint64_t own_seal_epoch; /* Of the map with which this cell last sealed itself; 0: none. */
 
     struct mover *mover; /* NULL while none runs. */
     struct call mover_call;

@@ -42,7 +42,10 @@ static void on_map(struct steward *s, struct call *call, struct bytes content)
 static void poll_cells(struct steward *s)
 {
     static const struct group_order query = {.step = GROUP_MAPS, .maps.next = true};
-    const bool reads_maps = finish_may_be_left_behind(s) && stalls_abandoned_change(s) != 0;
+    /* No mover will end a seal that the cell has set itself, so there is nothing to wait for. */
+    const bool is_own_seal = s->report.sealed_epoch == s->term.own_seal_epoch;
+    const bool reads_maps =
+        finish_may_be_left_behind(s) && (is_own_seal || stalls_abandoned_change(s) != 0);
     const struct group_map *map = reads_maps ? &s->next_map
                                   : s->report.membership == GROUP_MEMBER
                                       ? lease_group_map(service_state(s->service))

@@ -62,7 +62,7 @@ foreach unit : [
   ['tools', [], ['lockbench']],
   ['tools', [mover_lib, lease_lib, paxos_lib],
    ['mover', 'mover_backup', 'mover_faults', 'mover_finish', 'mover_twophase']],
-  ['lockd/steward', [steward_lib, lease_lib, paxos_lib], ['endpoints']],
+  ['lockd/steward', [steward_lib, lease_lib, paxos_lib], ['endpoints', 'left_behind']],
 ]
   foreach name : unit[2]
     forks = unit[0] == 'libclient/driver' and name in ['fork', 'fork_gate', 'group']
