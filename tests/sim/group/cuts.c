@@ -34,6 +34,22 @@ static void on_begin(struct world *w, const struct event *event);
 
 /* ------------------------------------------------------------------ checks */
 
+/* No client deletes a top-level directory.  But one that an ephemeral lock has created as its
+ * parent ends with its last child. */
+static bool exists_since(const struct node *directory, uint64_t since_us)
+{
+    bool exists = false;
+    for (size_t i = 1; i < directory->versions_count; i++) {
+        const struct version *version = &directory->versions[i];
+        if (version->exists) {
+            exists = exists || version->at_us < since_us;
+        } else if (directory->versions[i - 1].stat.ephemeral) {
+            exists = false;
+        }
+    }
+    return exists;
+}
+
 static void check_directories(struct group *g)
 {
     const struct cuts *b = g->cuts;
@@ -45,11 +61,8 @@ static void check_directories(struct group *g)
             copies += lease_get(b->snapshots[i], bytes_of_string(t->name), &stat, &content) !=
                       LEASE_NO_NODE;
         }
-        /* A permanent directory's first version is its absence, and its second its creation. */
-        const struct node *top = t->nodes[0];
         const bool must_exist = t < g->ledger->tops + TOP_DIRECTORIES && g->losses == 0 &&
-                                top->versions_count > 1 &&
-                                top->versions[1].at_us < b->cut.held_since_ms * WORLD_MS;
+                                exists_since(t->nodes[0], b->cut.held_since_ms * WORLD_MS);
         if (copies > 1 || (copies == 0 && must_exist)) {
             world_fail(&g->world, "cut", "a backup has %u copies of %s", copies, t->name);
         }
