@@ -4,7 +4,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>lockd</groupId>
   <artifactId>lockd-client</artifactId>
-  <version>0.4.0</version>
+  <version>0.5.0</version>
   <name>lockd client</name>
   <description>Locks, elections and small files of a lockd cell</description>
   <licenses>

@@ -73,7 +73,7 @@ def _():
         for name, source in programs("java").items():
             (sources / f"{name}.java").write_text(source)
         shell(f"cp -rs {PACKAGES}/maven repository; mvn -o -Dmaven.repo.local=repository compile")
-        jars = "repository/lockd/lockd-client/0.4.0/*:repository/com/google/code/gson/gson/2.10/*"
+        jars = "repository/lockd/lockd-client/0.5.0/*:repository/com/google/code/gson/gson/2.10/*"
         for name, source in programs("java").items():
             check_output(source,
                          shell(f"java {' '.join(QUICK_JVM)} -cp 'target/classes:{jars}' {name}"))
