@@ -101,7 +101,9 @@ void exchange_abandon(struct http_connection *c)
 {
     if (c->state == EXCHANGE_WAITING) {
         c->http->handler.abandon(c->answer.job);
-        MHD_resume_connection(c->served);
+        if (c->served != NULL) {
+            MHD_resume_connection(c->served);
+        }
     }
     c->state = EXCHANGE_ABANDONED;
 }
@@ -166,15 +168,21 @@ bool http_secret(const struct http_request *request, char ret_secret[HTTP_SECRET
     return ret_secret[0] != '\0';
 }
 
+/* NULL: server.c has given up on the connection. */
 static struct http_connection *own_of(struct MHD_Connection *connection)
 {
-    return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
+    return info != NULL ? info->socket_context : NULL;
 }
 
 void *exchange_on_target(void *context, const char *target, struct MHD_Connection *connection)
 {
     (void)context;
     struct http_connection *c = own_of(connection);
+    if (c == NULL) {
+        return NULL;
+    }
     free(c->target);
     c->target = target == NULL ? NULL : strdup(target);
     c->state = c->target == NULL || c->state == EXCHANGE_ABANDONED ? EXCHANGE_ABANDONED
@@ -221,7 +229,7 @@ enum MHD_Result exchange_on_request(void *context, struct MHD_Connection *connec
     struct http_connection *c = own_of(connection);
     const bool has_body = *data_size > 0;
     *data_size = 0;
-    if (c->state == EXCHANGE_ABANDONED) {
+    if (c == NULL || c->target == NULL || c->state == EXCHANGE_ABANDONED) {
         return MHD_NO;
     }
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0) {

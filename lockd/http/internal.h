@@ -39,7 +39,7 @@ struct http {
 struct http_connection {
     struct list at; /* In http.open, unless it was dropped. */
     struct http *http;
-    struct MHD_Connection *served; /* NULL: libmicrohttpd has closed it. */
+    struct MHD_Connection *served; /* NULL: libmicrohttpd doesn't have it. */
     int fd;                        /* The one that libmicrohttpd has. */
     struct tunnel *tunnel;         /* NULL: the port has no TLS, or it was dropped. */
 

@@ -74,22 +74,42 @@ static void drop(struct http_connection *c)
     exchange_abandon(c);
 }
 
+/* Call once libmicrohttpd has closed the connection, or has failed to take it. */
+static void end_connection(struct http_connection *c)
+{
+    exchange_abandon(c);
+    if (c->tunnel != NULL) {
+        tunnel_linger(c->tunnel);
+    } else {
+        free_connection(c);
+    }
+}
+
+/* Returns our side of a connection that libmicrohttpd announces.  NULL: the announcement is too
+ * late, and exchange.c refuses the connection's first request. */
+static struct http_connection *claim(const struct http *h, struct MHD_Connection *connection)
+{
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
+    if (h->adding == NULL || info == NULL || info->connect_fd != h->adding->fd) {
+        return NULL;
+    }
+    h->adding->served = connection;
+    return h->adding;
+}
+
 static void on_connection(void *context, struct MHD_Connection *connection, void **own,
                           enum MHD_ConnectionNotificationCode code)
 {
-    struct http *h = context;
+    const struct http *h = context;
     if (code == MHD_CONNECTION_NOTIFY_STARTED) {
-        assert(h->adding != NULL);
-        h->adding->served = connection;
-        *own = h->adding;
-        return;
-    }
-    struct http_connection *c = *own;
-    c->served = NULL;
-    if (c->tunnel != NULL) {
-        tunnel_linger(c->tunnel);
-    } else if (c != h->adding) {
-        free_connection(c);
+        *own = claim(h, connection);
+    } else if (code == MHD_CONNECTION_NOTIFY_CLOSED && *own != NULL) {
+        struct http_connection *c = *own;
+        c->served = NULL;
+        if (c != h->adding) {
+            end_connection(c);
+        }
     }
 }
 
@@ -151,15 +171,17 @@ static void on_accepted(void *context, int fd, const struct address *from)
     list_push_back(&h->open, &c->at);
     h->open_count++;
     h->adding = c;
-    /* libmicrohttpd closes the descriptor if it can't take the connection. */
-    const bool added = attach(c, fd) && MHD_add_connection(h->daemon, c->fd,
-                                                           (const struct sockaddr *)&from->storage,
-                                                           from->size) == MHD_YES;
-    h->adding = NULL;
-    if (!added) {
-        drop(c);
+    /* libmicrohttpd closes the descriptor if it can't take the connection.  Version 0.9 announces
+     * the connection at once, and 1.0 in its next run, where it may still fail without a word. */
+    if (attach(c, fd)) {
+        (void)MHD_add_connection(h->daemon, c->fd, (const struct sockaddr *)&from->storage,
+                                 from->size);
     }
     http_run(h);
+    h->adding = NULL;
+    if (c->served == NULL) {
+        end_connection(c);
+    }
 }
 
 /* --------------------------------------------------------------------- life */
