@@ -10,7 +10,8 @@ build() {
     local -a again=()
     shift
     [ ! -f "$folder/build.ninja" ] || again=(--reconfigure)
-    meson setup "${again[@]}" "$folder" -Dtests=enabled "$@" && ninja -C "$folder"
+    meson setup "${again[@]}" "$folder" -Dtests=enabled "$@" &&
+        ninja -C "$folder" all meson-test-prereq # Since meson 1.7, `all` lacks what only tests use.
 }
 
 # -g1 is debug information for stack traces only.
