@@ -38,7 +38,6 @@ static int look_up(const char *text, int flags, struct address *ret_address)
     if (rc != 0) {
         return rc;
     }
-    assert(found != NULL && found->ai_addrlen <= sizeof ret_address->storage);
     *ret_address = (struct address){.size = found->ai_addrlen};
     memcpy(&ret_address->storage, found->ai_addr, found->ai_addrlen);
     freeaddrinfo(found);

@@ -32,6 +32,7 @@ enum {
 struct gateway {
     struct gateway_config config;
     uint64_t key[2][2]; /* For session secrets; random for each process. */
+    uint32_t ids_derived; /* Sessions whose ids came from `key`, because getrandom() failed. */
 
     /* For the request that is being translated. */
     struct lease_range acks[LEASE_ACK_RANGES_MAX];

@@ -36,15 +36,15 @@ bool gateway_make_key(struct gateway *g)
 }
 
 /* Returns a random id.  0 is reserved for "no session". */
-static uint64_t new_session(void)
+static uint64_t new_session(struct gateway *g)
 {
     uint64_t id = 0;
     do {
-        /* getrandom() can't fail or return fewer bytes here, because the random source was
-         * ready when the key was made. */
-        const ssize_t got = getrandom(&id, sizeof id, /* flags= */ 0);
-        assert(got == (ssize_t)sizeof id);
-        (void)got;
+        if (getrandom(&id, sizeof id, /* flags= */ 0) != (ssize_t)sizeof id) {
+            /* The counter is shorter than an id, so this hash is no session's secret. */
+            g->ids_derived++;
+            id = siphash(&g->ids_derived, sizeof g->ids_derived, g->key[0]);
+        }
     } while (id == 0);
     return id;
 }
@@ -89,7 +89,7 @@ void gateway_take_session(struct gateway *g, const struct wire_request *in,
                           struct service_request *out)
 {
     if (in->method == OP_SESSION_OPEN) {
-        out->session = new_session();
+        out->session = new_session(g);
         out->secret = gateway_bytes(secret_of(g, out->session));
     } else if (in->has_session) {
         out->session = in->session;

@@ -143,16 +143,13 @@ static int open_port(struct address *address)
     /* A restart must not wait until the kernel has forgotten the previous run's connections. */
     if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||
         bind(fd, (const struct sockaddr *)&address->storage, address->size) != 0 ||
-        listen(fd, BACKLOG) != 0) {
+        listen(fd, BACKLOG) != 0 ||
+        getsockname(fd, (struct sockaddr *)&address->storage, &address->size) != 0) {
         const int error = errno;
         close(fd);
         errno = error;
         return -1;
     }
-    address->size = sizeof address->storage;
-    const int rc = getsockname(fd, (struct sockaddr *)&address->storage, &address->size);
-    assert(rc == 0);
-    (void)rc;
     return fd;
 }
 

@@ -7,7 +7,6 @@
 #include "libclient/shared/address/resolve.h"
 #include "paxos/base/list.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -51,7 +50,6 @@ static void on_result(struct ev_loop *loop, ev_io *io, int events)
         l->request = NULL;
     }
     if (l->list != NULL) {
-        assert(l->list->ai_addrlen <= sizeof address.storage);
         address.size = l->list->ai_addrlen;
         memcpy(&address.storage, l->list->ai_addr, l->list->ai_addrlen);
     }

@@ -44,11 +44,20 @@ static ssize_t result_of(ssize_t moved)
     return moved < 0 ? -errno : moved;
 }
 
+/* Later calls are made one by one. */
+static void abandon_uring(struct sockets *s)
+{
+    uring_free(s->uring);
+    s->uring = NULL;
+}
+
 void sockets_receive(struct sockets *s, struct socket_call *calls, uint32_t count)
 {
     assert(count <= SOCKETS_MAX);
     if (s->uring != NULL && count >= BATCH_MIN) {
-        uring_receive(s->uring, calls, count);
+        if (!uring_receive(s->uring, calls, count)) {
+            abandon_uring(s);
+        }
         return;
     }
     for (uint32_t i = 0; i < count; i++) {
@@ -69,7 +78,9 @@ void sockets_send(struct sockets *s, struct socket_call *calls, uint32_t count)
                                          .msg_iovlen = (uint16_t)calls[i].vectors_count};
     }
     if (s->uring != NULL && count >= BATCH_MIN) {
-        uring_send(s->uring, calls, count, s->messages, flags);
+        if (!uring_send(s->uring, calls, count, s->messages, flags)) {
+            abandon_uring(s);
+        }
         return;
     }
     for (uint32_t i = 0; i < count; i++) {

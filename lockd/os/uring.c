@@ -48,19 +48,23 @@ static void take_results(struct uring *uring, struct socket_call *calls, uint32_
 }
 
 /* Submits the prepared calls and waits until all have ended. */
-static void run(struct uring *uring, struct socket_call *calls, uint32_t count)
+static bool run(struct uring *uring, struct socket_call *calls, uint32_t count)
 {
+    for (uint32_t i = 0; i < count; i++) {
+        calls[i].result = -EIO;
+    }
     uint32_t done = 0;
     while (done < count) {
         const int rc = io_uring_submit_and_wait(&uring->uring, count - done);
-        if (rc < 0 && rc != -EINTR && rc != -EAGAIN && rc != -EBUSY) {
-            abort(); /* It is unknown what was sent. */
-        }
         take_results(uring, calls, &done);
+        if (rc < 0 && rc != -EINTR && rc != -EAGAIN && rc != -EBUSY) {
+            return false;
+        }
     }
+    return true;
 }
 
-void uring_receive(struct uring *uring, struct socket_call *calls, uint32_t count)
+bool uring_receive(struct uring *uring, struct socket_call *calls, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
         const struct iovec *into = calls[i].vectors;
@@ -68,10 +72,10 @@ void uring_receive(struct uring *uring, struct socket_call *calls, uint32_t coun
         io_uring_prep_recv(call, calls[i].fd, into->iov_base, into->iov_len, MSG_DONTWAIT);
         io_uring_sqe_set_data64(call, i);
     }
-    run(uring, calls, count);
+    return run(uring, calls, count);
 }
 
-void uring_send(struct uring *uring, struct socket_call *calls, uint32_t count,
+bool uring_send(struct uring *uring, struct socket_call *calls, uint32_t count,
                 const struct msghdr *messages, int flags)
 {
     for (uint32_t i = 0; i < count; i++) {
@@ -84,5 +88,5 @@ void uring_send(struct uring *uring, struct socket_call *calls, uint32_t count,
         }
         io_uring_sqe_set_data64(call, i);
     }
-    run(uring, calls, count);
+    return run(uring, calls, count);
 }

@@ -17,9 +17,10 @@ struct uring *uring_new(void);       /* NULL: this kernel or this build doesn't 
 void uring_free(struct uring *uring); /* Takes NULL. */
 
 /* Make up to SOCKETS_MAX calls, and return when all have ended.  None of them blocks.  Call i
- * of uring_send() sends messages[i]. */
-void uring_receive(struct uring *uring, struct socket_call *calls, uint32_t count);
-void uring_send(struct uring *uring, struct socket_call *calls, uint32_t count,
+ * of uring_send() sends messages[i].  False: the ring has failed, and may only be freed.  Calls
+ * whose outcome is unknown then have the result -EIO. */
+bool uring_receive(struct uring *uring, struct socket_call *calls, uint32_t count);
+bool uring_send(struct uring *uring, struct socket_call *calls, uint32_t count,
                 const struct msghdr *messages, int flags);
 
 #endif

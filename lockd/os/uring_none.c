@@ -4,7 +4,7 @@
  */
 #include "lockd/os/uring.h"
 
-#include <stdlib.h>
+#include <stddef.h>
 
 struct uring *uring_new(void)
 {
@@ -16,15 +16,15 @@ void uring_free(struct uring *uring)
     (void)uring;
 }
 
-void uring_receive(struct uring *uring, struct socket_call *calls, uint32_t count)
+bool uring_receive(struct uring *uring, struct socket_call *calls, uint32_t count)
 {
     (void)uring;
     (void)calls;
     (void)count;
-    abort();
+    return false;
 }
 
-void uring_send(struct uring *uring, struct socket_call *calls, uint32_t count,
+bool uring_send(struct uring *uring, struct socket_call *calls, uint32_t count,
                 const struct msghdr *messages, int flags)
 {
     (void)uring;
@@ -32,5 +32,5 @@ void uring_send(struct uring *uring, struct socket_call *calls, uint32_t count,
     (void)count;
     (void)messages;
     (void)flags;
-    abort();
+    return false;
 }

@@ -73,7 +73,8 @@ static void note_page(struct gathering *g, const void *data, int size, sqlite3_i
     }
 }
 
-static int gather_write(sqlite3_file *file, const void *data, int size, sqlite3_int64 at)
+/* Takes at most a page. */
+static int gather_piece(sqlite3_file *file, const void *data, int size, sqlite3_int64 at)
 {
     struct gathering *g = (void *)file;
     const size_t bytes = (size_t)size;
@@ -85,12 +86,22 @@ static int gather_write(sqlite3_file *file, const void *data, int size, sqlite3_
         }
         g->at = at;
     }
-    assert(bytes <= GATHER_BYTES); /* A page is the largest write. */
     g->ahead = 0;
     memcpy(g->buffer + g->size, data, bytes);
     g->size += bytes;
     note_page(g, data, size, at, /* written= */ true);
     return SQLITE_OK;
+}
+
+/* SQLite writes at most a page at once, but doesn't promise that. */
+static int gather_write(sqlite3_file *file, const void *data, int size, sqlite3_int64 at)
+{
+    int rc = SQLITE_OK;
+    for (int done = 0; done < size && rc == SQLITE_OK; done += STORE_PAGE) {
+        const int piece = size - done < STORE_PAGE ? size - done : STORE_PAGE;
+        rc = gather_piece(file, (const uint8_t *)data + done, piece, at + done);
+    }
+    return rc;
 }
 
 static int gather_close(sqlite3_file *file)

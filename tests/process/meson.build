@@ -29,6 +29,9 @@ failing_memory_lib = shared_module('failing_memory', 'shims/failing_memory.c', n
   override_options: ['b_sanitize=none', 'b_lundef=false'])
 gate_lib = shared_module('gate', 'shims/gate.c', name_prefix: '',
   override_options: ['b_sanitize=none', 'b_lundef=false'])
+odd_libraries_lib = shared_module('odd_libraries', 'shims/odd_libraries.c', name_prefix: '',
+  dependencies: microhttpd.partial_dependency(compile_args: true, includes: true),
+  override_options: ['b_sanitize=none', 'b_lundef=false'])
 paused_clock_lib = shared_module('paused_clock', 'shims/paused_clock.c', name_prefix: '',
   override_options: ['b_sanitize=none', 'b_lundef=false'])
 
@@ -56,7 +59,7 @@ process_tests = slow_process_tests + [
   'zookeeper_words',
   'zookeeper', 'zookeeper_cell', 'zookeeper_port',
   'files', 'sync', 'implicit', 'guides', 'one_address',
-  'ending', 'rollout', 'signals', 'ephemeral_library',
+  'ending', 'rollout', 'signals', 'ephemeral_library', 'odd_libraries',
   'lock', 'identity', 'founding', 'sessions', 'cache', 'tls', 'lockctl', 'twophase', 'audit', 'access',
   'protocol', 'elect', 'txn', 'group_reach', 'failover_features', 'watch', 'client_page', 'cert',
   'config', 'descriptors', 'endpoints', 'fencing_sql', 'foreign_clients', 'host_names', 'http',
@@ -68,7 +71,7 @@ process_needs = [
   lockd_exe, lockctl_exe, lockcheck_exe, lockdump_exe, lockd_client_lib, elect_exe,
   fenced_files_exe, loop_exes, lockbench_exe, locksim_exe, watch_exe, lockd_previous_exe,
   lockd_next_exe, change_state_exe, failing_memory_lib, faulty_disk_lib, paused_clock_lib,
-  chaos_proxy_exe,
+  chaos_proxy_exe, odd_libraries_lib,
   fairness_noisy_exe, gate_lib, lockd_before_twophase_exe, lockd_before_ending_exe,
   lockd_before_ephemeral_exe, lockd_before_acl_copies_exe,
 ]

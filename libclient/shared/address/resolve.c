@@ -71,7 +71,16 @@ int resolve_blocking(const char *address, int flags, struct addrinfo **ret_list)
     }
     const struct addrinfo hints = {
         .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM, .ai_flags = flags | AI_NUMERICSERV};
-    return getaddrinfo(host, address + split.host_end + 1, &hints, ret_list);
+    const int rc = getaddrinfo(host, address + split.host_end + 1, &hints, ret_list);
+    if (rc == 0 && *ret_list == NULL) {
+        return EAI_NONAME;
+    }
+    if (rc == 0 && (*ret_list)->ai_addrlen > sizeof(struct sockaddr_storage)) {
+        freeaddrinfo(*ret_list);
+        *ret_list = NULL;
+        return EAI_FAMILY;
+    }
+    return rc;
 }
 
 static struct addrinfo *look_up(const char *address, int flags, char ret_why[RESOLVE_ERROR_MAX],

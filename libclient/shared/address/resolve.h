@@ -18,7 +18,8 @@ enum { RESOLVE_ERROR_MAX = 160 };
 struct resolve;
 
 /* Calls getaddrinfo() with `flags` on the caller's thread, which blocks unless the flags include
- * AI_NUMERICHOST.  Returns 0 and the addresses (freeaddrinfo()), or an EAI_ code. */
+ * AI_NUMERICHOST.  Returns 0 and the addresses (freeaddrinfo()), or an EAI_ code.  There is a first
+ * address, and it fits a struct sockaddr_storage. */
 int resolve_blocking(const char *address, int flags, struct addrinfo **ret_list);
 
 /* True: finished.  `ret_list` has the addresses (freeaddrinfo()), or is NULL with the reason in

@@ -59,7 +59,10 @@ void wire_printf(struct wire_buffer *b, const char *format, ...)
     va_start(arguments, format);
     const int size = vsnprintf(NULL, 0, format, arguments);
     va_end(arguments);
-    assert(size >= 0);
+    if (size < 0) {
+        b->failed = true;
+        return;
+    }
     char *at = wire_reserve(b, (size_t)size + 1); /* With the NUL, which isn't part of the text. */
     if (at != NULL) {
         va_start(arguments, format);

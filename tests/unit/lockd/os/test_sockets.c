@@ -6,6 +6,7 @@
 #include "lockd/os/sockets.h"
 
 #include <errno.h>
+#include <pthread.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -119,9 +120,40 @@ static void together(void **state)
     check_counts(true);
 }
 
+static void *make_sockets(void *unused)
+{
+    (void)unused;
+    return sockets_new(/* together= */ true);
+}
+
+/* The kernel refuses a ring to every thread but its maker. */
+static void a_failed_ring_costs_only_the_calls_in_progress(void **state)
+{
+    (void)state;
+    pthread_t maker;
+    void *sockets = NULL;
+    assert_int_equal(pthread_create(&maker, NULL, make_sockets, NULL), 0);
+    assert_int_equal(pthread_join(maker, &sockets), 0);
+    const ssize_t expected = sockets_batched(sockets) ? -EIO : -EBADF;
+    char in[ROOM];
+    struct iovec vector = {.iov_base = in, .iov_len = sizeof in};
+    struct socket_call calls[STATES];
+    for (int i = 0; i < STATES; i++) {
+        calls[i] = (struct socket_call){.fd = -1, .vectors = &vector, .vectors_count = 1};
+    }
+    sockets_receive(sockets, calls, STATES);
+    for (int i = 0; i < STATES; i++) {
+        assert_int_equal(calls[i].result, expected);
+    }
+    assert_false(sockets_batched(sockets));
+    check(sockets, STATES);
+    sockets_free(sockets);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(one_by_one),
-                                       cmocka_unit_test(together)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(one_by_one), cmocka_unit_test(together),
+        cmocka_unit_test(a_failed_ring_costs_only_the_calls_in_progress)};
     return cmocka_run_group_tests_name("sockets", tests, NULL, NULL);
 }
