@@ -135,10 +135,7 @@ void store_cache_votes(struct store *store)
     }
 }
 
-/* Writes the promise and the votes again.  No other replica has them, but SQLite's cache should
- * have their pages; see store_cache_votes().  While space is low, it does nothing, because a write
- * that fails would be final. */
-static enum store_rc rewrite_own(struct store *store)
+enum store_rc store_rewrite_own(struct store *store)
 {
     if (!store_has_room(store)) {
         return STORE_OK;
@@ -163,7 +160,7 @@ static enum store_rc check_page(struct store *store, uint64_t page, struct page_
     enum store_rc rc = rewrite_page(store, page, sums->sum[page], &lost);
     if (rc == STORE_OK && lost) {
         *ret_lost = true; /* Even after a rewrite, which may have copied the damage. */
-        rc = rewrite_own(store);
+        rc = store_rewrite_own(store);
         lost = rc == STORE_OK && !disk_has(store, page, sums->sum[page]);
     }
     if (rc == STORE_OK && lost) {

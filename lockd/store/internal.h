@@ -343,6 +343,11 @@ enum store_rc store_check_disk(struct store *store, struct store_scrub *scrub, b
  * them again.  Call it after writing or reading many rows, whose pages displace them. */
 void store_cache_votes(struct store *store);
 
+/* Writes the promise and the votes again.  No other replica has them, but SQLite's cache should
+ * have their pages.  While space is low, it does nothing, because a write that fails would be
+ * final. */
+enum store_rc store_rewrite_own(struct store *store);
+
 enum store_rc store_open_disk(struct store *store);
 void store_close_disk(struct store *store);
 

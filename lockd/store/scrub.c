@@ -69,7 +69,8 @@ static enum store_rc end_scan(struct store *store, enum store_stmt which, int st
     return rc;
 }
 
-static enum store_rc scrub_log(struct store *store, uint32_t *rows, struct store_scrub *scrub)
+/* Returns the result of the last step, and leaves the statement for the caller to reset. */
+static int scan_log(struct store *store, uint32_t *rows, struct store_scrub *scrub)
 {
     sqlite3_stmt *stmt = store->stmt[STMT_LOG_GET];
     store_bind_u64(store, STMT_LOG_GET, 1, store->scrub.slot + 1);
@@ -90,6 +91,31 @@ static enum store_rc scrub_log(struct store *store, uint32_t *rows, struct store
         }
         store->scrub.slot = slot;
         count_row(rows, value);
+    }
+    return step;
+}
+
+/* Since version 3.45, SQLite reads large values from the file even if its cache has them, except
+ * while it writes.  So the cache may still be able to restore a vote that looks lost. */
+static enum store_rc scrub_log(struct store *store, uint32_t *rows, struct store_scrub *scrub)
+{
+    int step = scan_log(store, rows, scrub);
+    if (!scrub->fatal && (step == SQLITE_ROW || step == SQLITE_DONE)) {
+        return end_scan(store, STMT_LOG_GET, step, SCRUB_STATE);
+    }
+    sqlite3_reset(store->stmt[STMT_LOG_GET]);
+    const enum store_rc rc = store_rewrite_own(store);
+    if (rc != STORE_OK) {
+        return rc;
+    }
+    store->scrub.slot -= scrub->fatal;
+    *scrub = (struct store_scrub){.found = false};
+    uint32_t again = 1;
+    step = scan_log(store, &again, scrub);
+    if (step == SQLITE_ROW && !scrub->found) {
+        scrub->found = true;
+        snprintf(scrub->what, sizeof(scrub->what), "slot %llu of the log, written again",
+                 (unsigned long long)store->scrub.slot);
     }
     return end_scan(store, STMT_LOG_GET, step, SCRUB_STATE);
 }

@@ -136,10 +136,10 @@ static void a_promise_survives_a_lost_write(void **state)
     assert_int_equal(boot.hard.promised.round, 9);
 }
 
-/* The checkpoint writes more pages than SQLite's cache holds. */
-static void an_open_vote_survives_damage_after_a_large_checkpoint(void **state)
+/* The checkpoint writes more pages than SQLite's cache holds.  `zeros`: how many bytes are lost at
+ * the start of a page of the vote, which links to its next page. */
+static void damage_an_open_vote(size_t zeros)
 {
-    (void)state;
     enum { ROWS = 4000 };
     static uint8_t data[3 * PAGE], keys[ROWS][2], value[3000];
     static struct lease_row rows[ROWS];
@@ -164,12 +164,30 @@ static void an_open_vote_survives_damage_after_a_large_checkpoint(void **state)
     const uint8_t *disk = drive_read_disk(drive, "store.db", &size);
     const uint8_t *at = memmem(disk, size, data, PAGE / 2);
     assert_non_null(at);
-    drive_damage(drive, "store.db", (size_t)(at - disk), "x", 1);
+    static const uint8_t nothing[PAGE];
+    const size_t offset = (size_t)(at - disk);
+    if (zeros > 0) {
+        drive_damage(drive, "store.db", offset - offset % PAGE, nothing, zeros);
+    } else {
+        drive_damage(drive, "store.db", offset, "x", 1);
+    }
     const struct store_scrub scrub = scrub_twice();
     assert_true(scrub.found && !scrub.fatal);
     store_close(store);
     store = scene_open(dir);
     assert_false(scrub_twice().found); /* The first round checks each row. */
+}
+
+static void an_open_vote_survives_damage_after_a_large_checkpoint(void **state)
+{
+    (void)state;
+    damage_an_open_vote(/* zeros= */ 0);
+}
+
+static void an_open_vote_survives_a_lost_sector(void **state)
+{
+    (void)state;
+    damage_an_open_vote(/* zeros= */ 512);
 }
 
 /* The file grows by the checkpoint that writes the votes again. */
@@ -225,6 +243,7 @@ int main(void)
         TEST(the_damaged_row_of_a_lost_page_is_found),
         TEST(a_promise_survives_a_lost_write),
         TEST(an_open_vote_survives_damage_after_a_large_checkpoint),
+        TEST(an_open_vote_survives_a_lost_sector),
         TEST(a_page_is_lost_while_the_file_grows),
         TEST(a_row_is_lost_on_a_full_disk),
         TEST(a_disk_that_refuses_the_page_fails_the_store),
