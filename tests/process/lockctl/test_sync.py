@@ -355,4 +355,26 @@ def _():
             fails(USAGE, cell.lockctl("import", "-", "invalid", stdin=data.getvalue()), "ttl_ms")
 
 
+@case("import --delete refuses a source of only directories, unless it deletes only directories")
+def _():
+    with setting() as (cell, source):
+        ok(cell.lockctl("put", "-p", "bare/d/f", "x"))
+        fill(source, {"module/.git": "gitdir: x"})
+        (source / "lost+found").mkdir()
+        mount(source / "map", "..1", {})
+        archive = run("tar", "-C", source, "-c", "lost+found").stdout
+        for options in ((), ("--atomic",), ("--dry-run",)):
+            for name in (source, source / "map", "-"):
+                fails(USAGE, cell.lockctl("import", "--delete", *options, name, "bare",
+                                          stdin=archive), "no file", "--allow-empty")
+        assert files_in(cell, "bare") == {"d/f": "x"}
+        ok(cell.lockctl("rm", "bare/d/f"))
+        for name in ("bare/d", "bare"):
+            ok(cell.lockctl("put", "--dir", name, "x"))
+            fails(USAGE, cell.lockctl("import", "--delete", source, "bare"), "--allow-empty")
+            ok(cell.lockctl("put", "--dir", name, ""))
+        ok(cell.lockctl("import", "--delete", source, "bare"))
+        assert ok(cell.lockctl("ls", "bare")).split() == ["lost+found", "map", "module"]
+
+
 main()

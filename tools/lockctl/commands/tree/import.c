@@ -201,7 +201,7 @@ static const struct option_row import_options[] = {
      .help = "make NAME equal to the source: also delete what the source lacks, except ephemeral "
              "and locked nodes, and leave out a folder's .git"},
     {"allow-empty", SETS_FLAG(struct import_run, allow_empty), .rank = 1,
-     .help = "with --delete, accept an empty source, and delete everything in NAME"},
+     .help = "with --delete, accept a source without any file, and delete all files in NAME"},
     {"dry-run", .letters = "n", SETS_FLAG(struct import_run, dry_run), .rank = 1,
      .help = "print what would be created, written and deleted, and change nothing"},
     OPTIONS_END};

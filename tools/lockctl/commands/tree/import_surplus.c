@@ -89,6 +89,25 @@ static size_t count_due(const struct import_run *i)
     return count;
 }
 
+/* Whether the source looks like a mistake, such as a fresh volume with its lost+found: it has no
+ * file, and the import would delete a file or a directory's content.  A source of directories may
+ * still delete other directories. */
+static bool would_erase(const struct import_run *i)
+{
+    for (size_t n = 0; n < i->list.count; n++) {
+        if (i->list.entries[n].kind == LOCKD_FILE) {
+            return false;
+        }
+    }
+    LIST_FOR_EACH(s, &i->surplus, struct surplus, at) {
+        const bool has_data = s->stat.kind == LOCKD_FILE || s->stat.size > 0 || s->content_only;
+        if (s->state == SURPLUS_DUE && (has_data || i->list.count == 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void surplus_find(struct import_run *i)
 {
     struct surplus *directory = NULL; /* Where the walk is, if that directory is surplus. */
@@ -104,10 +123,10 @@ void surplus_find(struct import_run *i)
             directory = s;
         }
     }
-    if (i->list.count == 0 && !i->allow_empty && count_due(i) > 0) {
+    if (!i->allow_empty && would_erase(i)) {
         batch_refuse(&i->batch, i->list.source, EXIT_USAGE,
-                     "it is empty, so --delete would delete everything in the directory; check "
-                     "the name, or give --allow-empty");
+                     "it has no file, so --delete would leave the directory empty; check the "
+                     "name, or give --allow-empty");
     }
 }
 
