@@ -170,4 +170,22 @@ def _():
         refuses(cell, bytes(packed), "256 MiB of memory")
 
 
+@case("a sparse file arrives whole, wherever its holes are, in each format of tar")
+def _():
+    with shared_cell(count=1) as cell, tempfile.TemporaryDirectory() as root:
+        size, files = 200_000, {}
+        for name, offsets in {"hole": (), "first": (0,), "middle": (70_000,), "last": (size - 1,),
+                              "many": range(0, size - 20_000, 16_384)}.items():
+            with open(f"{root}/{name}", "wb") as file:
+                file.truncate(size)
+                for offset in offsets:
+                    file.seek(offset)
+                    file.write(b"x")
+            files[name] = pathlib.Path(root, name).read_bytes()
+        for options in (["--format=gnu"], ["--format=oldgnu"],
+                        *(["--format=posix", f"--sparse-version={version}"]
+                          for version in ("0.0", "0.1", "1.0"))):
+            imports(cell, run("tar", "--sparse", *options, "-C", root, "-c", *files).stdout, files)
+
+
 main()

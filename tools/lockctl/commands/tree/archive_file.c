@@ -29,6 +29,9 @@ struct archive_file {
     struct unpack *input;
     char *why;
     bool in_entry;
+    bool has_size;  /* The entry states its size, */
+    uint64_t left;  /* and this many of its bytes have yet to be returned. */
+    bool exhausted; /* libarchive has returned all of the entry that it will. */
     /* For a tar archive: */
     struct tar_seal *seal; /* NULL: it is a zip archive. */
     bool in_overhead;
@@ -237,6 +240,9 @@ enum archive_file_next archive_file_next(struct archive_file *f, struct archived
         .has_size = lib.archive_entry_size_is_set(entry) != 0,
         .size = (uint64_t)lib.archive_entry_size(entry),
     };
+    f->has_size = ret_entry->has_size;
+    f->left = ret_entry->size;
+    f->exhausted = false;
     read_ttl(entry, ret_entry);
     if (f->seal == NULL) {
         *(ret_entry->directory ? &f->expected.directories : &f->expected.files) -= 1;
@@ -246,10 +252,24 @@ enum archive_file_next archive_file_next(struct archive_file *f, struct archived
 
 ssize_t archive_file_content(struct archive_file *f, void *buffer, size_t size)
 {
-    const ssize_t got = lib.archive_read_data(f->archive, buffer, size);
+    ssize_t got = f->exhausted ? 0 : lib.archive_read_data(f->archive, buffer, size);
     if (got < 0) {
         fail_library(f);
     }
+    if (got < 0 || !f->has_size) {
+        return got;
+    }
+    f->exhausted = got == 0;
+    /* libarchive omits the hole at the end of a sparse file.  It reports truncation itself. */
+    if (f->exhausted && f->seal != NULL) {
+        got = (ssize_t)(f->left < size ? f->left : size);
+        memset(buffer, 0, (size_t)got);
+    }
+    if ((uint64_t)got > f->left || (got == 0 && f->left > 0)) {
+        archive_fail_damaged(f->why, "a file's content differs from its stated size");
+        return -1;
+    }
+    f->left -= (uint64_t)got;
     return got;
 }
 
