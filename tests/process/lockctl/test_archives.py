@@ -16,7 +16,7 @@ from harness.cell import run, shared_cell
 from harness.outcome import fails, ok
 from harness.tap import case, main
 
-USAGE, NO_NODE = 64, 66
+USAGE, NO_NODE, DENIED = 64, 66, 77
 SUFFIXES = ("tar", "tar.gz", "tar.bz2", "tar.xz", "tar.zst")
 FILES = {"noise": random.Random(1).randbytes(1500), "d/" + "n" * 120: b"long name", "empty": b""}
 
@@ -84,7 +84,9 @@ def _():
             for cut in (1, 512):
                 refuses(cell, archive[:-cut], "truncated")
         archive = exported(cell, "tar")
-        refuses(cell, archive[:-2500] + bytes(2500), "checksum is missing")
+        refuses(cell, archive[:-2500] + bytes(2500), "checksum is wrong")
+        refuses(cell, archive[:-3072] + bytes(3072), "checksum is missing")
+        refuses(cell, flipped(archive, -2000).ljust(10240, b"\0"), "checksum is wrong")
         fails(NO_NODE, cell.lockctl("stat", "refused"))
 
 
@@ -148,11 +150,11 @@ def _():
         imports(cell, path.read_bytes(), edited)
         # Sizes around a record of tar, and a content that has a checksum of its own.
         for blocks in range(15, 18):
-            files = {"noise": (tar * 2)[-512 * blocks:]}
+            files = {"a": b"", "noise": (tar * 2)[-512 * blocks:]}
             ok(cell.lockctl("rm", "-r", "source"))
             archive = exported(cell, "tar", files)
             imports(cell, archive, files)
-            refuses(cell, archive[:-1024] + bytes(1024), "checksum is missing")
+            refuses(cell, archive[:512].ljust(len(archive), b"\0"), "checksum is missing")
         ok(cell.lockctl("rm", "-r", "source"))
 
 
@@ -186,6 +188,59 @@ def _():
                         *(["--format=posix", f"--sparse-version={version}"]
                           for version in ("0.0", "0.1", "1.0"))):
             imports(cell, run("tar", "--sparse", *options, "-C", root, "-c", *files).stdout, files)
+
+
+@case("other programs unpack joined exports, and import never takes only one of them")
+def _():
+    with shared_cell(count=1) as cell, tempfile.TemporaryDirectory() as root:
+        ok(cell.lockctl("put", "-p", "--ttl", "1h", "second/more", "2"))
+        first, second = exported(cell, "tar"), cell.lockctl("export", "second", "-").stdout
+        both = {**FILES, "more": b"2"}
+        done = run("tar", "-C", root, "-x", "--ignore-zeros", stdin=first + second)
+        assert (done.returncode, done.stderr) == (0, b""), done
+        assert {str(path.relative_to(root)): path.read_bytes()
+                for path in pathlib.Path(root).rglob("*") if path.is_file()} == both
+        with tarfile.open(fileobj=io.BytesIO(first + second), ignore_zeros=True) as tar:
+            assert {each.name for each in tar if each.isfile()} == set(both)
+        forms = (bytes, gzip.compress, bz2.compress)
+        for head in forms:
+            for tail in forms:
+                refuses(cell, head(first) + tail(second), "joined")
+        refuses(cell, zip_of(FILES) + zip_of({"more": b"2"}), "joined")
+        paths = [pathlib.Path(root, name) for name in ("1.tar", "2.tar")]
+        for path, archive in zip(paths, (first, second)):
+            path.write_bytes(archive)
+        ok(run("tar", "--concatenate", "-f", *paths))
+        imports(cell, paths[0].read_bytes(), both)
+        refuses(cell, flipped(paths[0].read_bytes(), len(first) - 2000), "checksum is wrong")
+        ok(cell.lockctl("rm", "-r", "source", "second"))
+
+
+@case("text after an archive is ignored, but not the content of an entry whose header is lost")
+def _():
+    with shared_cell(count=1) as cell:
+        for archive in (tar_of(FILES), *(exported(cell, suffix) for suffix in SUFFIXES[:3])):
+            for text in (b"\n", b"a message on the same descriptor\r\n" * 3000):
+                imports(cell, archive + text)
+        archive = tar_of({"a": b"", "text": b"x" * 2048})
+        refuses(cell, archive[:512] + bytes(1024) + archive[1536:], "damaged")
+        refuses(cell, archive[:512] + bytes(512) + archive[1024:2048], "truncated")
+        ok(cell.lockctl("rm", "-r", "source"))
+
+
+@case("import --delete refuses an export that lacks a file which its user may not read")
+def _():
+    with shared_cell(count=1) as cell:
+        files = {"open": b"1", "secret": b"2"}
+        for name in ("partial", "mirror"):
+            ok(cell.lockctl("import", "-", name, stdin=tar_of(files)))
+        ok(cell.admin("acl", "set", "--read", "admins", "partial/secret"))
+        done = cell.lockctl("export", "partial", "-")
+        fails(DENIED, done, "secret")
+        fails(USAGE, cell.lockctl("import", "--delete", "-", "mirror", stdin=done.stdout),
+              "export failed", "nothing was written")
+        assert files_of(cell, "mirror") == files
+        imports(cell, done.stdout, {"open": b"1"})
 
 
 main()

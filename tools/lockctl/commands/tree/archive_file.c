@@ -92,10 +92,10 @@ static bool finish_tar(struct archive_file *f)
     do {
         size = feed_tar(f->archive, f, &data);
     } while (size > 0);
-    const char *how = tar_seal_is_wiped(f->seal) && !unpack_is_compressed(f->input)
-                          ? "it contains only zeros"
-                          : tar_seal_check(f->seal, (uint64_t)entries_size);
-    return size == 0 && (how == NULL || archive_fail_damaged(f->why, how));
+    if (size == 0 && tar_seal_is_wiped(f->seal) && !unpack_is_compressed(f->input)) {
+        return archive_fail_damaged(f->why, "it contains only zeros");
+    }
+    return size == 0 && tar_seal_check(f->seal, (uint64_t)entries_size, f->why);
 }
 
 /* ------------------------------------------------------------------------ zip */
@@ -276,6 +276,11 @@ ssize_t archive_file_content(struct archive_file *f, void *buffer, size_t size)
 uint64_t archive_file_input_bytes(const struct archive_file *f)
 {
     return f->zip_size > 0 ? f->zip_size : unpack_input_bytes(f->input);
+}
+
+bool archive_file_is_partial(const struct archive_file *f)
+{
+    return f->seal != NULL && tar_seal_is_partial(f->seal);
 }
 
 void archive_file_free(struct archive_file *f)

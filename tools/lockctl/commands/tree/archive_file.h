@@ -45,6 +45,10 @@ ssize_t archive_file_content(struct archive_file *f, void *buffer, size_t size);
 /* How many bytes of the archive, as it is stored, were read so far. */
 uint64_t archive_file_input_bytes(const struct archive_file *f);
 
+/* After ARCHIVE_FILE_OVER: whether lockctl export wrote the archive, and left out nodes that it
+ * failed to export. */
+bool archive_file_is_partial(const struct archive_file *f);
+
 /* Frees the reader, but doesn't close the descriptor.  Takes NULL. */
 void archive_file_free(struct archive_file *f);
 

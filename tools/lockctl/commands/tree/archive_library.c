@@ -30,6 +30,15 @@ bool archive_fail_damaged(char why[ARCHIVE_WHY_MAX], const char *how)
                         how != NULL ? how : "it can't be decoded");
 }
 
+bool archive_is_text(const uint8_t *data, size_t size)
+{
+    size_t at = 0;
+    while (at < size && (data[at] >= ' ' || (data[at] >= '\t' && data[at] <= '\r'))) {
+        at++;
+    }
+    return at == size;
+}
+
 bool archive_library_load(char why[ARCHIVE_WHY_MAX])
 {
 #define NEEDED(name) {#name, (void **)&lib.name},

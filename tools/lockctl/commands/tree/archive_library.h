@@ -19,6 +19,10 @@ enum {
     ARCHIVE_BUFFER_SIZE = 64 * 1024,
 };
 
+#define ARCHIVE_JOINED                                                                         \
+    "data follows the archive's end, so it is damaged, or several archives were joined; "      \
+    "import each archive separately, or unpack them all and import the folder"
+
 #define LIBARCHIVE_FUNCTIONS(X)                                                                \
     X(archive_error_string)                                                                    \
     X(archive_filter_bytes)                                                                    \
@@ -92,5 +96,9 @@ __attribute__((format(printf, 2, 3))) bool archive_fail(char why[ARCHIVE_WHY_MAX
 
 /* Like archive_fail(), for an archive that is damaged in the way that `how` describes. */
 bool archive_fail_damaged(char why[ARCHIVE_WHY_MAX], const char *how);
+
+/* Whether the bytes have no control character but white space.  Text after an archive, such as a
+ * newline or a program's message, is ignored, because it can't be another archive. */
+bool archive_is_text(const uint8_t *data, size_t size);
 
 #endif

@@ -2,7 +2,7 @@
  *
  * archive_target.c -- see archive_target.h.
  *
- *     libarchive (tar) --> tar_seal --> buffer --> libarchive (compression) --> descriptor
+ *     libarchive (tar) --> buffer --> tar_seal --> libarchive (compression) --> descriptor
  */
 #include "tools/lockctl/commands/tree/archive_target.h"
 
@@ -26,7 +26,10 @@
 enum { ZSTD_FLAGS_AT = 4, ZSTD_HAS_CHECKSUM = 1 << 2 };
 
 /* Fields of a POSIX tar header. */
-enum { TAR_MODE_AT = 100, TAR_SIZE_AT = 124, TAR_SIZE_SIZE = 12, TAR_TYPE_AT = 156 };
+enum { TAR_MODE_AT = 100, TAR_TYPE_AT = 156 };
+
+/* More than the headers and the content of any node. */
+enum { ENTRY_MAX = 512 * 1024 };
 
 struct archive_target {
     struct archive *tar;
@@ -44,7 +47,8 @@ struct archive_target {
     bool adds_checksum;
     XXH64_state_t checksum;
     size_t size;
-    uint8_t buffer[ARCHIVE_BUFFER_SIZE];
+    /* Whole entries.  The newest one stays here, because the last one gets the seal. */
+    uint8_t buffer[ARCHIVE_BUFFER_SIZE + ENTRY_MAX];
 };
 
 bool archive_target_is_named(const char *path, const char **ret_filter)
@@ -132,7 +136,8 @@ static la_ssize_t take_block(struct archive *archive, void *context, const void 
     if (t->closed) {
         return TAR_BLOCK;
     }
-    if (t->size == sizeof t->buffer && !flush(t)) {
+    if (t->size == sizeof t->buffer) {
+        archive_fail(t->why, "the cell has returned a file that is too large");
         return -1;
     }
     uint8_t *block = memcpy(t->buffer + t->size, data, TAR_BLOCK);
@@ -141,7 +146,6 @@ static la_ssize_t take_block(struct archive *archive, void *context, const void 
         tar_seal_announce(block);
         t->has_header = true;
     }
-    tar_seal_add(t->seal, block, TAR_BLOCK);
     return TAR_BLOCK;
 }
 
@@ -178,8 +182,7 @@ static bool write_ttl(struct archive_target *t, uint64_t ttl_ms)
     header[TAR_TYPE_AT] = 'x';
     memcpy(header + TAR_MAGIC_AT, magic, sizeof magic);
     tar_set_header_sum((uint8_t *)header);
-    return (lib.archive_write_finish_entry(t->tar) == ARCHIVE_OK || fail_library(t, t->tar)) &&
-           take_block(t->tar, t, header, TAR_BLOCK) == TAR_BLOCK &&
+    return take_block(t->tar, t, header, TAR_BLOCK) == TAR_BLOCK &&
            take_block(t->tar, t, record, TAR_BLOCK) == TAR_BLOCK;
 }
 
@@ -243,9 +246,16 @@ struct archive_target *archive_target_begin(const char *path, char why[ARCHIVE_W
 bool archive_target_add(struct archive_target *t, const struct archived *entry,
                         const void *content)
 {
+    if (t->size >= ARCHIVE_BUFFER_SIZE) {
+        tar_seal_add(t->seal, t->buffer, t->size);
+        if (!flush(t)) {
+            return false;
+        }
+    }
     return (entry->ttl_ms == 0 || write_ttl(t, entry->ttl_ms)) && write_header(t, t->tar, entry) &&
-           (entry->size == 0 ||
-            lib.archive_write_data(t->tar, content, entry->size) == (ssize_t)entry->size ||
+           (((entry->size == 0 ||
+              lib.archive_write_data(t->tar, content, entry->size) == (ssize_t)entry->size) &&
+             lib.archive_write_finish_entry(t->tar) == ARCHIVE_OK) ||
             fail_library(t, t->tar));
 }
 
@@ -258,14 +268,16 @@ static bool finish_compressor(struct archive_target *t)
     return !t->adds_checksum || write_all(t, (const uint8_t *)&checksum, sizeof checksum);
 }
 
-/* The end and the seal go out in one small write.  Otherwise tar(1), which stops at the end,
- * could close a pipe before the seal is in it. */
-bool archive_target_finish(struct archive_target *t)
+/* The end goes out in one small write.  Otherwise tar(1), which stops at the first zeros, could
+ * close a pipe before the rest is in it. */
+bool archive_target_finish(struct archive_target *t, bool is_partial)
 {
+    const size_t padding = tar_seal_finish(t->seal, t->buffer, t->size, is_partial);
     if (!flush(t) || lib.archive_write_close(t->tar) != ARCHIVE_OK) {
         return fail_library(t, t->tar);
     }
-    t->size += tar_seal_finish(t->seal, t->buffer + t->size);
+    memset(t->buffer + t->size, 0, padding);
+    t->size += padding;
     t->finished = flush(t) && (t->compressor == NULL || finish_compressor(t));
     /* libarchive can return success although its last write has failed. */
     return t->finished && t->why[0] == 0 &&

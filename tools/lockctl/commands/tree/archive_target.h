@@ -20,8 +20,9 @@ bool archive_target_is_named(const char *path, const char **ret_filter);
 struct archive_target *archive_target_begin(const char *path, char why[ARCHIVE_WHY_MAX]);
 bool archive_target_add(struct archive_target *t, const struct archived *entry,
                         const void *content);
-/* Writes the end of the archive, and gives the file its name. */
-bool archive_target_finish(struct archive_target *t);
+/* Writes the end of the archive, and gives the file its name.  `is_partial`: the export has failed
+ * for some nodes. */
+bool archive_target_finish(struct archive_target *t, bool is_partial);
 /* Frees the writer, and deletes the file unless it is finished.  Takes NULL. */
 void archive_target_end(struct archive_target *t);
 

@@ -333,7 +333,8 @@ static enum exit_code run(struct export_run *e, const char *name)
         batch_failed(&e->batch, name, rc, answer, /* creates= */ false);
     } else if (open_target(e)) {
         export_tree(e);
-        if (!e->batch.stopped && e->folder < 0 && !archive_target_finish(e->archive)) {
+        if (!e->batch.stopped && e->folder < 0 &&
+            !archive_target_finish(e->archive, /* is_partial= */ e->batch.failures > 0)) {
             fail_target(e, "", e->why);
         }
     }

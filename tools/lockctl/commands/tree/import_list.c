@@ -268,6 +268,7 @@ static void list_archive(struct import_list *list, int fd)
     if (next == ARCHIVE_FILE_FAILED && !list->batch->stopped) {
         stop_archive(list);
     }
+    list->is_partial = next == ARCHIVE_FILE_OVER && archive_file_is_partial(archive);
     archive_file_free(archive);
 }
 

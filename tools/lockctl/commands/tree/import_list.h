@@ -42,6 +42,7 @@ struct import_list {
     /* The limit of both together, given how much of an archive was read so far. */
     uint64_t size_max;
     uint64_t skipped; /* Bytes of an archive's files that are refused. */
+    bool is_partial;  /* The source is an export that failed for some nodes. */
     bool has_acl;     /* The directory acl was refused. */
     bool has_git;     /* The source has something named IMPORT_GIT. */
     bool omits_git;   /* The entries lack it. */

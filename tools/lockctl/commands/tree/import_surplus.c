@@ -127,6 +127,10 @@ void surplus_find(struct import_run *i)
         batch_refuse(&i->batch, i->list.source, EXIT_USAGE,
                      "it has no file, so --delete would leave the directory empty; check the "
                      "name, or give --allow-empty");
+    } else if (i->list.is_partial && count_due(i) > 0) {
+        batch_refuse(&i->batch, i->list.source, EXIT_USAGE,
+                     "its export failed for some nodes, so --delete could delete their copies; "
+                     "export again, or import without --delete");
     }
 }
 

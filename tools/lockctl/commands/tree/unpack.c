@@ -19,6 +19,7 @@ enum {
     COMPRESSIONS_MAX = 4,      /* Nested compressions, as after a download with gzip encoding. */
     XZ_MEMORY_MAX = 256 << 20, /* xz -9 needs 65 MiB. */
     GZIP_WINDOW_BITS = MAX_WBITS + 16,
+    GZIP_FIRST_BYTE = 0x1f,
 };
 
 /* The most bytes of each layer.  The tar archive of a full cell with the longest names has 18
@@ -64,7 +65,30 @@ static ssize_t read_descriptor(struct unpack *u, uint8_t *to, size_t size)
     return got;
 }
 
-/* A file may have several members, and zeros after them. */
+/* Reads what follows the compressed data, beginning with these bytes.  Accepts zeros, and then
+ * text. */
+static ssize_t skip_trailer(struct unpack *u, const uint8_t *data, size_t size)
+{
+    bool in_text = false;
+    ssize_t got;
+    do {
+        for (; !in_text && size > 0 && *data == 0; size--) {
+            data++;
+        }
+        in_text |= size > 0;
+        if (!archive_is_text(data, size)) {
+            archive_fail(u->why, ARCHIVE_JOINED);
+            return -1;
+        }
+        const void *next = NULL;
+        got = unpack_next(u->below, &next);
+        data = next;
+        size = (size_t)got;
+    } while (got > 0);
+    return got;
+}
+
+/* A file may have several members, and zeros after each. */
 static ssize_t read_gzip(struct unpack *u, uint8_t *to, size_t size)
 {
     z_stream *z = &u->gzip;
@@ -84,6 +108,9 @@ static ssize_t read_gzip(struct unpack *u, uint8_t *to, size_t size)
             z->next_in++;
             z->avail_in--;
             continue;
+        }
+        if (u->between_members && *z->next_in != GZIP_FIRST_BYTE) {
+            return skip_trailer(u, z->next_in, z->avail_in);
         }
         const int result = lib.inflate(z, Z_NO_FLUSH);
         if (result != Z_OK && result != Z_STREAM_END) {
@@ -148,7 +175,14 @@ static ssize_t read_filtered(struct unpack *u, uint8_t *to, size_t size)
     if (got < 0) {
         fail_filter(u);
     }
-    return got;
+    if (got != 0) {
+        return got;
+    }
+    /* libarchive stops at the first bytes that aren't bzip2. */
+    const struct unpack *below = u->below;
+    const uint64_t unused = below->total - (uint64_t)lib.archive_filter_bytes(u->archive, -1);
+    const size_t left = unused < below->size ? (size_t)unused : below->size;
+    return skip_trailer(u, below->piece + below->size - left, left);
 }
 
 static la_ssize_t feed_filter(struct archive *archive, void *below, const void **ret_data)

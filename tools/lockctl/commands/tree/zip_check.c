@@ -161,6 +161,10 @@ static bool check_headers(struct zip *z, struct zip_counts *counts, char why[ARC
 {
     const struct header *central = &z->central;
     uint64_t at = z->central_at, count = 0;
+    /* The prefix is another archive, whose entries libarchive would skip. */
+    if (z->prefix > 0 && read_header(z, /* at= */ 0, /* central= */ false, &z->local)) {
+        return archive_fail(why, ARCHIVE_JOINED);
+    }
     for (; at < z->central_end; at = central->end) {
         if (!read_header(z, at, /* central= */ true, &z->central) ||
             !read_header(z, z->prefix + central->local_at, /* central= */ false, &z->local) ||
