@@ -164,7 +164,8 @@ def _():
         header = tarfile.TarInfo("same")
         header.size = 256 * 1024
         bomb = gzip.compress(header.tobuf() + bytes(header.size)) * 40_000
-        fails(USAGE, cell.lockctl("import", "-", "refused", stdin=bomb), "256 MiB", "100 times")
+        fails(USAGE, cell.lockctl("import", "-", "refused", stdin=bomb), "more than once",
+              "the rest isn't checked")
         fails(USAGE, cell.lockctl("import", "/dev/zero", "refused"), "16 MiB")
         packed = bytearray(lzma.compress(tar_of(FILES), preset=0))
         packed[16] = 40  # The block's header asks for a dictionary of 4 GiB.
@@ -241,6 +242,24 @@ def _():
               "export failed", "nothing was written")
         assert files_of(cell, "mirror") == files
         imports(cell, done.stdout, {"open": b"1"})
+
+
+@case("an archive is accepted however far it expands, and with much padding or a large dictionary")
+def _():
+    with shared_cell(count=1) as cell:
+        header = tarfile.TarInfo()
+        header.size = 256 * 1024
+        content, members = gzip.compress(bytes(header.size)), []
+        for number in range(1030):
+            header.name = str(number)
+            members += [gzip.compress(header.tobuf()), content]
+        archive = b"".join(members) + 80 * content
+        assert "1030 written" in ok(cell.lockctl("import", "--dry-run", "-", "large",
+                                                 stdin=archive, timeout=120))
+        packed = bytearray(lzma.compress(tar_of(FILES), preset=0))
+        packed[16] = 34  # A dictionary of 512 MiB.
+        packed[20:24] = zlib.crc32(packed[12:20]).to_bytes(4, "little")
+        imports(cell, bytes(packed))
 
 
 main()

@@ -10,6 +10,7 @@
 #include "tools/lockctl/commands/tree/archive_file.h"
 
 #include "lease/command.h"
+#include "paxos/base/min_max.h"
 #include "tools/lockctl/commands/tree/batch.h"
 #include "tools/lockctl/commands/tree/tar_seal.h"
 #include "tools/lockctl/commands/tree/unpack.h"
@@ -20,24 +21,24 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* The most bytes of one entry's headers, which libarchive keeps in memory, and of the padding
- * after the last entry. */
-enum { OVERHEAD_MAX = 16 << 20 };
+enum {
+    HEADERS_MAX = 16 << 20, /* Bytes for one entry, which libarchive keeps in memory. */
+    PADDING_MAX = 1 << 30,  /* Bytes after the last entry, which only take time. */
+};
 
 struct archive_file {
     struct archive *archive;
     struct unpack *input;
     char *why;
     bool in_entry;
+    uint64_t position, next_position; /* See archive_file_position(). */
     bool has_size;  /* The entry states its size, */
     uint64_t left;  /* and this many of its bytes have yet to be returned. */
     bool exhausted; /* libarchive has returned all of the entry that it will. */
     /* For a tar archive: */
     struct tar_seal *seal; /* NULL: it is a zip archive. */
-    bool in_overhead;
-    size_t overhead;
+    size_t overhead, overhead_max; /* Bytes read outside contents; a limit of 0: in a content. */
     /* For a zip archive: */
-    uint64_t zip_size;          /* 0: the archive is read from the spool. */
     struct zip_counts expected; /* The entries that have yet to come. */
 };
 
@@ -57,12 +58,12 @@ static la_ssize_t feed_tar(struct archive *archive, void *context, const void **
         return size;
     }
     tar_seal_add(f->seal, *ret_data, (size_t)size);
-    f->overhead = f->in_overhead ? f->overhead + (size_t)size : 0;
-    if (f->overhead > OVERHEAD_MAX) {
+    f->overhead = f->overhead_max > 0 ? f->overhead + (size_t)size : 0;
+    if (f->overhead > f->overhead_max) {
         archive_fail(f->why,
                      "the headers of an entry, or the padding at the end, exceed the limit of "
-                     "%d MiB; unpack the archive, and import the folder",
-                     OVERHEAD_MAX >> 20);
+                     "%zu MiB; unpack the archive, and import the folder",
+                     f->overhead_max >> 20);
         return -1;
     }
     return size;
@@ -89,6 +90,9 @@ static bool finish_tar(struct archive_file *f)
     }
     const void *data;
     ssize_t size;
+    if (entries_size > 0) { /* Otherwise the input may be /dev/zero. */
+        f->overhead_max = PADDING_MAX;
+    }
     do {
         size = feed_tar(f->archive, f, &data);
     } while (size > 0);
@@ -126,17 +130,19 @@ static bool copy_to_spool(struct archive_file *f, struct spool *spool)
 static bool open_zip(struct archive_file *f, int fd, struct spool *spool)
 {
     struct stat file;
+    uint64_t size;
     /* Standard input may be a file that was partly read before. */
     if (!unpack_is_compressed(f->input) && fstat(fd, &file) == 0 && S_ISREG(file.st_mode) &&
         lseek(fd, 0, SEEK_CUR) == (off_t)unpack_input_bytes(f->input) &&
         lseek(fd, 0, SEEK_SET) == 0) {
-        f->zip_size = (uint64_t)file.st_size;
+        size = (uint64_t)file.st_size;
     } else if (copy_to_spool(f, spool)) {
         fd = spool->fd;
+        size = spool->size;
     } else {
         return false;
     }
-    if (!zip_check(fd, f->zip_size > 0 ? f->zip_size : spool->size, &f->expected, f->why)) {
+    if (!zip_check(fd, size, &f->expected, f->why)) {
         return false;
     }
     lib.archive_read_support_format_zip(f->archive);
@@ -220,7 +226,7 @@ enum archive_file_next archive_file_next(struct archive_file *f, struct archived
         fail_library(f);
         return ARCHIVE_FILE_FAILED;
     }
-    f->in_overhead = true;
+    f->overhead_max = HEADERS_MAX;
     f->overhead = 0;
     const int result = lib.archive_read_next_header(f->archive, &entry);
     if (result == ARCHIVE_EOF) {
@@ -231,7 +237,7 @@ enum archive_file_next archive_file_next(struct archive_file *f, struct archived
         fail_library(f);
         return ARCHIVE_FILE_FAILED;
     }
-    f->in_overhead = false;
+    f->overhead_max = 0;
     f->in_entry = true;
     *ret_entry = (struct archived){
         .name = lib.archive_entry_pathname(entry),
@@ -243,6 +249,9 @@ enum archive_file_next archive_file_next(struct archive_file *f, struct archived
     f->has_size = ret_entry->has_size;
     f->left = ret_entry->size;
     f->exhausted = false;
+    /* Holes, and the contents of a zip archive, are larger than their place in the input. */
+    f->position = max_of(f->next_position, (uint64_t)lib.archive_read_header_position(f->archive));
+    f->next_position = f->position + ret_entry->size;
     read_ttl(entry, ret_entry);
     if (f->seal == NULL) {
         *(ret_entry->directory ? &f->expected.directories : &f->expected.files) -= 1;
@@ -262,7 +271,7 @@ ssize_t archive_file_content(struct archive_file *f, void *buffer, size_t size)
     f->exhausted = got == 0;
     /* libarchive omits the hole at the end of a sparse file.  It reports truncation itself. */
     if (f->exhausted && f->seal != NULL) {
-        got = (ssize_t)(f->left < size ? f->left : size);
+        got = (ssize_t)min_of(f->left, size);
         memset(buffer, 0, (size_t)got);
     }
     if ((uint64_t)got > f->left || (got == 0 && f->left > 0)) {
@@ -273,9 +282,9 @@ ssize_t archive_file_content(struct archive_file *f, void *buffer, size_t size)
     return got;
 }
 
-uint64_t archive_file_input_bytes(const struct archive_file *f)
+uint64_t archive_file_position(const struct archive_file *f)
 {
-    return f->zip_size > 0 ? f->zip_size : unpack_input_bytes(f->input);
+    return f->position;
 }
 
 bool archive_file_is_partial(const struct archive_file *f)

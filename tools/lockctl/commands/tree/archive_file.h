@@ -42,8 +42,8 @@ enum archive_file_next archive_file_next(struct archive_file *f, struct archived
 /* Reads the next bytes of the entry's content.  Returns 0 at its end, and less on failure. */
 ssize_t archive_file_content(struct archive_file *f, void *buffer, size_t size);
 
-/* How many bytes of the archive, as it is stored, were read so far. */
-uint64_t archive_file_input_bytes(const struct archive_file *f);
+/* About how many bytes the entries before the current one have, without compression. */
+uint64_t archive_file_position(const struct archive_file *f);
 
 /* After ARCHIVE_FILE_OVER: whether lockctl export wrote the archive, and left out nodes that it
  * failed to export. */

@@ -74,6 +74,7 @@ enum {
     X(inflateEnd)                                                                              \
     X(lzma_stream_decoder)                                                                     \
     X(lzma_code)                                                                               \
+    X(lzma_memusage)                                                                           \
     X(lzma_end)
 
 #define ARCHIVE_DECLARE(name) __typeof__(name) *name;

@@ -22,14 +22,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* An archive isn't read to its end once its refused files exceed this many bytes. */
+/* An archive that won't be imported is read only this much further, to report more of its flaws. */
 #define SKIPPED_MAX (UINT64_C(1) << 30)
-/* The most bytes of paths, which are kept in memory. */
-#define PATH_BYTES_MAX (UINT64_C(1) << 30)
+/* An archive is checked for repeated names at this size, and whenever its size has doubled. */
+#define FIRST_CHECK_BYTES (UINT64_C(16) << 20)
 
-/* Against decompression bombs: an archive may always expand to the first size, and beyond it to
- * this many times its own size. */
-enum { EXPANDED_BYTES = 256 << 20, EXPANSION_MAX = 100 };
+static void remove_repeated(struct import_list *list);
 
 /* ---------------------------------------------------------------------- checks */
 
@@ -97,22 +95,6 @@ static bool is_foreign_acl(struct import_list *list, const char *path)
     return foreign;
 }
 
-/* Returns the message for a limit that one more entry would exceed, or NULL. */
-static const char *check_limits(const struct import_list *list)
-{
-    if (list->count == IMPORT_NODES_MAX || list->bytes > IMPORT_BYTES_MAX) {
-        return IMPORT_TOO_MANY;
-    }
-    if (list->path_bytes > PATH_BYTES_MAX) {
-        return "the paths of an import may total at most 1 GiB; split it";
-    }
-    if (list->bytes + list->path_bytes > list->size_max) {
-        return "it expands beyond the limit of 256 MiB and 100 times its size; if you trust "
-               "it, unpack it, and import the folder";
-    }
-    return NULL;
-}
-
 struct import_entry *import_list_add(struct import_list *list, const char *path,
                                      enum lockd_kind kind, uint64_t size)
 {
@@ -129,10 +111,8 @@ struct import_entry *import_list_add(struct import_list *list, const char *path,
     }
     list->has_git |= folder_is_named(path, IMPORT_GIT);
     list->bytes += size;
-    list->path_bytes += strlen(path);
-    why = check_limits(list);
-    if (why != NULL) {
-        stop(list, EXIT_USAGE, why);
+    if (list->count == IMPORT_NODES_MAX || list->bytes > IMPORT_BYTES_MAX) {
+        stop(list, EXIT_USAGE, IMPORT_TOO_MANY);
         return NULL;
     }
     if (list->count == list->room) {
@@ -201,20 +181,18 @@ static void add_archived_file(struct import_list *list, struct archive_file *arc
 {
     const uint64_t offset = list->spool.size;
     uint64_t size = entry->size;
-    if ((!entry->has_size || size <= IMPORT_FILE_MAX) && !spool_content(list, archive, &size)) {
+    /* After a failure nothing is imported, so no content is needed. */
+    const bool is_needed = list->batch->failures == 0 && size <= IMPORT_FILE_MAX;
+    if ((!entry->has_size || is_needed) && !spool_content(list, archive, &size)) {
         return;
     }
     struct import_entry *added = import_list_add(list, path, LOCKD_FILE, size);
     if (added != NULL) {
         added->offset = offset;
         added->ttl_ms = entry->ttl_ms;
-        return;
     }
-    list->spool.size = offset;
-    list->skipped += entry->has_size ? size : SKIPPED_MAX;
-    if (list->skipped >= SKIPPED_MAX && !list->batch->stopped) {
-        stop(list, EXIT_USAGE,
-             "the rest isn't checked, because more than 1 GiB of it can't be imported");
+    if (list->batch->failures > 0) {
+        list->spool.size = offset;
     }
 }
 
@@ -253,16 +231,26 @@ static void list_archive(struct import_list *list, int fd)
     struct archive_file *archive = archive_file_open(fd, &list->spool, list->why);
     struct archived entry;
     enum archive_file_next next = ARCHIVE_FILE_FAILED;
+    uint64_t check_at = FIRST_CHECK_BYTES, flawless = 0;
     /* Entries that are refused or ignored count too, or endless input would never end. */
     for (size_t count = 0; archive != NULL && !list->batch->stopped &&
                            (next = archive_file_next(archive, &entry)) == ARCHIVE_FILE_ENTRY;
          count++) {
-        const uint64_t expanded = EXPANSION_MAX * archive_file_input_bytes(archive);
-        list->size_max = expanded > EXPANDED_BYTES ? expanded : EXPANDED_BYTES;
+        const uint64_t position = archive_file_position(archive);
+        if (position >= check_at) {
+            remove_repeated(list);
+            check_at = 2 * position;
+        }
+        flawless = list->batch->failures == 0 ? position : flawless;
         if (count > IMPORT_NODES_MAX) {
             stop(list, EXIT_USAGE, IMPORT_TOO_MANY);
         } else {
             add_archived(list, archive, &entry);
+        }
+        if (list->batch->failures > 0 && !list->batch->stopped &&
+            (entry.size >= SKIPPED_MAX || position - flawless >= SKIPPED_MAX ||
+             (!entry.has_size && !entry.directory))) {
+            stop(list, EXIT_USAGE, "the rest isn't checked, because it may exceed 1 GiB");
         }
     }
     if (next == ARCHIVE_FILE_FAILED && !list->batch->stopped) {
@@ -317,10 +305,11 @@ static void free_entry(struct import_entry *entry)
     free(entry->local);
 }
 
-/* Removes repeated directories, and reports other names that occur twice. */
+/* Sorts the list, removes repeated directories, and reports other names that occur twice. */
 static void remove_repeated(struct import_list *list)
 {
     size_t kept = 0;
+    sort(list);
     for (size_t i = 0; i < list->count; i++) {
         struct import_entry *last = kept > 0 ? &list->entries[kept - 1] : NULL;
         if (last == NULL || strcmp(last->path, list->entries[i].path) != 0) {
@@ -341,11 +330,8 @@ void import_list_take(struct import_list *list, struct node_batch *batch, const 
                       const char *target, bool omit_git)
 {
     struct stat found;
-    *list = (struct import_list){.batch = batch,
-                                 .source = source,
-                                 .target = target,
-                                 .spool = {.fd = -1},
-                                 .size_max = UINT64_MAX};
+    *list = (struct import_list){
+        .batch = batch, .source = source, .target = target, .spool = {.fd = -1}};
     const bool is_stdin = strcmp(source, "-") == 0;
     const int fd = is_stdin ? STDIN_FILENO : open(source, O_RDONLY | O_CLOEXEC);
     if (fd < 0 || fstat(fd, &found) != 0) {
@@ -364,7 +350,6 @@ void import_list_take(struct import_list *list, struct node_batch *batch, const 
     if (fd > STDIN_FILENO) {
         close(fd);
     }
-    sort(list);
     remove_repeated(list);
 }
 

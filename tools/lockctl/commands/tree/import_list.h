@@ -37,15 +37,11 @@ struct import_list {
     char why[ARCHIVE_WHY_MAX]; /* Why the archive can't be read. */
     struct import_entry *entries; /* Directories before what is in them. */
     size_t count, room;
-    uint64_t bytes;      /* The total size of the contents. */
-    uint64_t path_bytes; /* The total size of the entries' paths. */
-    /* The limit of both together, given how much of an archive was read so far. */
-    uint64_t size_max;
-    uint64_t skipped; /* Bytes of an archive's files that are refused. */
-    bool is_partial;  /* The source is an export that failed for some nodes. */
-    bool has_acl;     /* The directory acl was refused. */
-    bool has_git;     /* The source has something named IMPORT_GIT. */
-    bool omits_git;   /* The entries lack it. */
+    uint64_t bytes;  /* The total size of the contents. */
+    bool is_partial; /* The source is an export that failed for some nodes. */
+    bool has_acl;    /* The directory acl was refused. */
+    bool has_git;    /* The source has something named IMPORT_GIT. */
+    bool omits_git;  /* The entries lack it. */
 };
 
 /* Lists the source, which is a folder, an archive or "-".  Reports whatever can't be imported

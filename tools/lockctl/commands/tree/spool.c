@@ -15,6 +15,9 @@
 /* The contents of a full cell, and a zip archive of them. */
 #define SPOOL_BYTES_MAX (UINT64_C(16) << 30)
 
+/* One of this many parts of the free space is left to other programs. */
+enum { RESERVED_PART = 32 };
+
 static const char *folder(void)
 {
     const char *name = getenv("TMPDIR");
@@ -39,7 +42,8 @@ bool spool_open(struct spool *s, char why[ARCHIVE_WHY_MAX])
     }
     /* Some file systems don't report a size. */
     if (opened && fstatvfs(s->fd, &disk) == 0 && disk.f_blocks > 0) {
-        s->size_max = (uint64_t)disk.f_bavail * disk.f_frsize / 2;
+        const uint64_t room = (uint64_t)disk.f_bavail * disk.f_frsize;
+        s->size_max = room - room / RESERVED_PART;
     }
     free(name);
     return opened;
@@ -50,7 +54,7 @@ bool spool_append(struct spool *s, const void *data, size_t size, char why[ARCHI
     if (size > s->size_max - s->size) {
         s->failed = true;
         return archive_fail(why,
-                            "its copy in %s reaches the limit of %.1f MiB, half of the free "
+                            "its copy in %s reaches the limit of %.1f MiB, nearly all free "
                             "space there; set TMPDIR to a larger disk, or import a folder",
                             folder(), (double)s->size_max / (1 << 20));
     }

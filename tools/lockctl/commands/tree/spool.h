@@ -2,7 +2,7 @@
  *
  * spool.h -- an unnamed file in TMPDIR, to which import copies what it can't read twice.
  *
- * The file never takes more than 16 GiB, or half of the space that was free when it was
+ * The file never takes more than 16 GiB, and leaves some of the space that was free when it was
  * created.
  */
 #ifndef TOOLS_LOCKCTL_COMMANDS_TREE_SPOOL_H

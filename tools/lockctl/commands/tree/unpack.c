@@ -18,6 +18,8 @@
 enum {
     COMPRESSIONS_MAX = 4,      /* Nested compressions, as after a download with gzip encoding. */
     XZ_MEMORY_MAX = 256 << 20, /* xz -9 needs 65 MiB. */
+    /* For xz's largest dictionary.  It takes memory only as far as the output fills it. */
+    XZ_ADDRESSES_MAX = 1600 << 20,
     GZIP_WINDOW_BITS = MAX_WBITS + 16,
     GZIP_FIRST_BYTE = 0x1f,
 };
@@ -140,7 +142,8 @@ static ssize_t read_xz(struct unpack *u, uint8_t *to, size_t size)
             x->avail_in = (size_t)got;
         }
         const lzma_ret result = lib.lzma_code(x, x->avail_in > 0 ? LZMA_RUN : LZMA_FINISH);
-        if (result == LZMA_MEMLIMIT_ERROR) {
+        if (result == LZMA_MEMLIMIT_ERROR || result == LZMA_MEM_ERROR ||
+            (x->total_out > XZ_MEMORY_MAX && lib.lzma_memusage(x) > XZ_MEMORY_MAX)) {
             archive_fail(u->why,
                          "its compression needs more than the limit of %d MiB of memory; "
                          "decompress it first, with xz -d",
@@ -202,7 +205,7 @@ static bool begin_gzip(struct unpack *u)
 static bool begin_xz(struct unpack *u)
 {
     u->read = read_xz;
-    return lib.lzma_stream_decoder(&u->xz, XZ_MEMORY_MAX, LZMA_CONCATENATED) == LZMA_OK ||
+    return lib.lzma_stream_decoder(&u->xz, XZ_ADDRESSES_MAX, LZMA_CONCATENATED) == LZMA_OK ||
            archive_fail(u->why, "out of memory");
 }
 
