@@ -293,4 +293,14 @@ def _():
         assert "two" in screen, screen  # On a line of its own.
 
 
+@case("a VALUE that can't be read creates no file, and a second name of a file replaces no VALUE")
+def _():
+    with shared_cell(count=1) as cell:
+        for command in ("create", "put"):
+            refused(cell.lockctl(command, "unread", "@/no/such/file"), "No such file")
+            refused(cell.lockctl(command, "unread", "@/"), "Is a directory")
+        refused(cell.lockctl("put", "/ls/local/unread", "1", "/ls/test/unread", "2"), "twice")
+        refused(cell.lockctl("stat", "unread"), status=NO_NODE)
+
+
 main()

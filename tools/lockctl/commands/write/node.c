@@ -6,6 +6,7 @@
 #include "tools/lockctl/client/acl_list.h"
 #include "tools/lockctl/client/once.h"
 #include "tools/lockctl/commands/tree/batch.h"
+#include "tools/lockctl/output/text.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -278,7 +279,8 @@ static bool check_pairs(const struct writing *w)
 static bool is_new_name(const struct writing *w, const struct lockd_op *operations, size_t at)
 {
     for (size_t i = 0; i < at; i++) {
-        if (strcmp(operations[i].name, operations[at].name) == 0) {
+        if (text_equals(below_cell(text_of(operations[i].name)),
+                        below_cell(text_of(operations[at].name)))) {
             usage_error(w->ctl, "%s was given twice", operations[at].name);
             return false;
         }
@@ -385,12 +387,9 @@ static enum exit_code cmd_create(struct lockctl *ctl, int argc, char **argv)
     char *name = full_new_name(ctl, w.words[0], w.op.sequential);
     char *content =
         name != NULL ? read_value(ctl, w.count == 2 ? w.words[1] : "", &size) : NULL;
-    if (size == 0 && content != NULL) {
-        free(content); /* An older cell can create a file only without content. */
-        content = NULL;
-    }
-    const bool ok = name != NULL && (content != NULL || size == 0);
-    const enum exit_code code = ok ? write_one(&w, name, content, size) : EXIT_USAGE;
+    /* An older cell can create a file only without content. */
+    const enum exit_code code =
+        content != NULL ? write_one(&w, name, size > 0 ? content : NULL, size) : EXIT_USAGE;
     free(content);
     free(name);
     return code;
