@@ -217,6 +217,11 @@ def _():
         with LosesAnswer(cell.master(), b"znode.order") as proxy:
             ok(cell.lockctl("znode", "import", "--replace", source, endpoints=proxy.address))
         assert proxy.lost and own_paths(cell) == ["/new"]
+        old.ok(zk.delete("/new"))
+        fails(USAGE, cell.lockctl("znode", "import", "--replace", source), "--allow-empty")
+        assert own_paths(cell) == ["/new"]
+        ok(cell.lockctl("znode", "import", "--replace", "--allow-empty", source))
+        assert own_paths(cell) == []
 
 
 @case("if the source changes, the import stays unfinished until it is repeated or aborted")

@@ -124,6 +124,19 @@ static void print_result(const struct import *m)
     }
 }
 
+/* A source without znodes is probably a new ensemble, or the wrong one. */
+static enum exit_code check_not_empty(const struct import *m)
+{
+    if (m->copy.imported > 0 || m->options->allows_empty || m->status.is_importing ||
+        m->status.znodes <= ZNODE_RESERVED) {
+        return EXIT_DONE;
+    }
+    print_error(m->a->ctl, /* name= */ NULL,
+                "the source has no znode to import, so --replace would only delete the cell's "
+                "znodes; check HOSTS, or give --allow-empty");
+    return EXIT_USAGE;
+}
+
 /* The first session lasts until the import has begun, so a cell refuses to replace its znodes by
  * their own copy.  The last check takes a new one, because the first may expire meanwhile. */
 static enum exit_code copy_tree(struct import *m)
@@ -137,6 +150,7 @@ static enum exit_code copy_tree(struct import *m)
     enum exit_code code = source_open(ctl, m->options, &m->source);
     code = code == EXIT_DONE ? copy_read(ctl, m->source, &m->copy) : code;
     code = code == EXIT_DONE ? copy_verify(ctl, m->source, &m->copy) : code;
+    code = code == EXIT_DONE ? check_not_empty(m) : code;
     code = code == EXIT_DONE ? begin(m) : code;
     source_close(m->source);
     m->source = NULL;

@@ -32,7 +32,7 @@ enum exit_code znode_call(struct admin_request *a, enum operation method, const 
 struct import_options {
     const char *hosts;
     const char *auth_file, *ca, *cert, *key; /* NULL: none. */
-    bool replaces, aborts;
+    bool replaces, allows_empty, aborts;
 };
 
 enum exit_code znode_import(struct admin_request *a, const struct import_options *options);

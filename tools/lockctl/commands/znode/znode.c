@@ -342,6 +342,9 @@ static enum exit_code import_znodes(struct lockctl *ctl, int argc, char **argv)
     if (argc - optind != !options.aborts || (options.aborts && options.replaces)) {
         return usage_error(ctl, "expected HOSTS, such as zk1:2181,zk2:2181, or only --abort");
     }
+    if (options.allows_empty && !options.replaces) {
+        return usage_error(ctl, "--allow-empty needs --replace");
+    }
     if ((options.cert == NULL) != (options.key == NULL) ||
         (options.cert != NULL && options.ca == NULL)) {
         return usage_error(ctl, "--source-cert and --source-key need each other, and --source-ca");
@@ -363,6 +366,8 @@ static const struct option_row znode_ls_options[] = {
 static const struct option_row znode_import_options[] = {
     {"replace", SETS_FLAG(struct import_options, replaces),
      .help = "delete the znodes that the cell has, once the source is read"},
+    {"allow-empty", SETS_FLAG(struct import_options, allows_empty), .rank = 1,
+     .help = "with --replace, accept a source that has no znode to import"},
     {"abort", SETS_FLAG(struct import_options, aborts), .excludes = {"replace"},
      .help = "delete the znodes of an unfinished import, and admit ZooKeeper's clients again"},
     {"source-auth", .argument = "FILE", SETS_TEXT(struct import_options, auth_file),
