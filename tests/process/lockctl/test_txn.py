@@ -277,4 +277,15 @@ def _():
             fails(USAGE, cell.lockctl("quota", *words), "--help")
 
 
+@case("txn keeps a condition on the instance 0, which no node has")
+def _():
+    with shared_cell(1) as cell:
+        ok(cell.lockctl("put", "guarded", "1"))
+        for operation in ({"op": "delete"}, {"op": "put", "content": "2"}):
+            done = txn(cell, then({**operation, "name": "guarded", "if_instance": 0}))
+            other = txn(cell, then({**operation, "name": "guarded", "if_instance": 1 << 40}))
+            assert done.returncode == other.returncode != 0, (done, other)
+        assert ok(cell.lockctl("get", "guarded")) == "1"
+
+
 main()

@@ -248,6 +248,12 @@ static struct lockd_condition condition_of(struct txn_file *file,
                                     .content_size = c->content.size};
 }
 
+/* To the library, 0 means any instance.  In a request it matches none, like the highest number. */
+static uint64_t instance_of(const struct wire_request *r)
+{
+    return r->if_instance == WIRE_ANY ? 0 : r->if_instance == 0 ? WIRE_NUMBER_MAX : r->if_instance;
+}
+
 static struct lockd_op operation_of(struct txn_file *file, const struct wire_request *r)
 {
     struct lockd_op op = {.size = sizeof op,
@@ -261,7 +267,7 @@ static struct lockd_op operation_of(struct txn_file *file, const struct wire_req
                           .content_size = r->has_content ? r->content.size : 0,
                           .generation_given = r->if_generation != WIRE_ANY,
                           .if_generation = r->if_generation != WIRE_ANY ? r->if_generation : 0,
-                          .if_instance = r->if_instance != WIRE_ANY ? r->if_instance : 0,
+                          .if_instance = instance_of(r),
                           .if_held = keep_sequencer(file, &r->guard),
                           .ttl_ms =
                               r->ttl_ms == WIRE_NO_TTL ? LOCKD_FOR_EVER : (int64_t)r->ttl_ms,
