@@ -354,6 +354,9 @@ def _():
             "same": b"1", "changed": b"3", "new": b"2", "other": b"1", "mine": b"m"}
         changed = (root / "out" / "changed").stat()
         assert changed.st_mode & 0o777 == 0o600
+        (root / "x.tar").touch(0o600)
+        ok(cell.lockctl("export", "merge", root / "x.tar"))
+        assert (root / "x.tar").stat().st_mode & 0o777 == 0o600
         stat = json.loads(ok(cell.lockctl("-o", "json", "stat", "merge/changed")))["stat"]
         assert int(changed.st_mtime * 1000) == stat["modified_ms"]
         ok(cell.lockctl("rm", "-r", "merge"))

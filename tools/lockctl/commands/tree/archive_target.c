@@ -17,6 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define XXH_INLINE_ALL
@@ -218,6 +219,12 @@ static bool begin(struct archive_target *t, const char *path)
     archive_target_is_named(path, &filter);
     if (!t->is_stdout && !new_file_begin(&t->new_file, path, 0666)) {
         return fail_system(t);
+    }
+    /* The archive may have secrets, so it keeps the permissions of the one that it replaces. */
+    struct stat old;
+    if (!t->is_stdout && stat(path, &old) == 0 && S_ISREG(old.st_mode)) {
+        (void)!fchown(t->new_file.fd, old.st_uid, old.st_gid);
+        (void)!fchmod(t->new_file.fd, old.st_mode & 0777);
     }
     t->fd = t->is_stdout ? STDOUT_FILENO : t->new_file.fd;
     /* This format stores names as they are, and every tar reads it. */
