@@ -164,7 +164,7 @@ def _():
         header = tarfile.TarInfo("same")
         header.size = 256 * 1024
         bomb = gzip.compress(header.tobuf() + bytes(header.size)) * 40_000
-        fails(USAGE, cell.lockctl("import", "-", "refused", stdin=bomb), "more than once",
+        fails(USAGE, cell.lockctl("-v", "import", "-", "refused", stdin=bomb), "more than once",
               "the rest isn't checked")
         fails(USAGE, cell.lockctl("import", "/dev/zero", "refused"), "16 MiB")
         packed = bytearray(lzma.compress(tar_of(FILES), preset=0))

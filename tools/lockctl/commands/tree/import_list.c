@@ -237,20 +237,22 @@ static void list_archive(struct import_list *list, int fd)
                            (next = archive_file_next(archive, &entry)) == ARCHIVE_FILE_ENTRY;
          count++) {
         const uint64_t position = archive_file_position(archive);
+        flawless = list->batch->failures == 0 ? position : flawless;
+        if (count > IMPORT_NODES_MAX) {
+            stop(list, EXIT_USAGE, IMPORT_TOO_MANY);
+            break;
+        }
+        add_archived(list, archive, &entry);
+        const uint64_t failures = list->batch->failures;
         if (position >= check_at) {
             remove_repeated(list);
             check_at = 2 * position;
         }
-        flawless = list->batch->failures == 0 ? position : flawless;
-        if (count > IMPORT_NODES_MAX) {
-            stop(list, EXIT_USAGE, IMPORT_TOO_MANY);
-        } else {
-            add_archived(list, archive, &entry);
-        }
-        if (list->batch->failures > 0 && !list->batch->stopped &&
-            (entry.size >= SKIPPED_MAX || position - flawless >= SKIPPED_MAX ||
-             (!entry.has_size && !entry.directory))) {
-            stop(list, EXIT_USAGE, "the rest isn't checked, because it may exceed 1 GiB");
+        const bool has_repeats = list->batch->failures > failures;
+        const bool is_long = entry.size >= SKIPPED_MAX || position - flawless >= SKIPPED_MAX ||
+                             (!entry.has_size && !entry.directory);
+        if ((has_repeats || (failures > 0 && is_long)) && !list->batch->stopped) {
+            stop(list, EXIT_USAGE, "the rest isn't checked, because it may be very large");
         }
     }
     if (next == ARCHIVE_FILE_FAILED && !list->batch->stopped) {
