@@ -207,7 +207,8 @@ def _():
         for head in forms:
             for tail in forms:
                 refuses(cell, head(first) + tail(second), "joined")
-        refuses(cell, zip_of(FILES) + zip_of({"more": b"2"}), "joined")
+        for tail in (zip_of({"more": b"2"}), second, gzip.compress(second)):
+            refuses(cell, zip_of(FILES) + tail, "joined")
         paths = [pathlib.Path(root, name) for name in ("1.tar", "2.tar")]
         for path, archive in zip(paths, (first, second)):
             path.write_bytes(archive)
@@ -260,6 +261,19 @@ def _():
         packed[16] = 34  # A dictionary of 512 MiB.
         packed[20:24] = zlib.crc32(packed[12:20]).to_bytes(4, "little")
         imports(cell, bytes(packed))
+
+
+@case("a zip archive may follow any bytes, and mark a directory only by its attributes")
+def _():
+    with shared_cell(count=1) as cell, tempfile.NamedTemporaryFile() as file:
+        for system, attributes in ((3, 0o40755 << 16), (0, 0x10)):
+            directory = zipfile.ZipInfo("d")
+            directory.create_system, directory.external_attr = system, attributes
+            imports(cell, zip_of({directory: b"", **FILES}))
+        file.write(b"JM\1\0" + zip_of(FILES))
+        file.flush()
+        ok(cell.lockctl("import", file.name, "prefixed"))
+        assert files_of(cell, "prefixed") == FILES
 
 
 main()

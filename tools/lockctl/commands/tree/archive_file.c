@@ -127,21 +127,20 @@ static bool copy_to_spool(struct archive_file *f, struct spool *spool)
     return size == 0;
 }
 
-static bool open_zip(struct archive_file *f, int fd, struct spool *spool)
+/* Returns the size of an input that can be read again from its start, or else 0. */
+static uint64_t size_in_place(const struct archive_file *f, int fd)
 {
     struct stat file;
-    uint64_t size;
     /* Standard input may be a file that was partly read before. */
-    if (!unpack_is_compressed(f->input) && fstat(fd, &file) == 0 && S_ISREG(file.st_mode) &&
-        lseek(fd, 0, SEEK_CUR) == (off_t)unpack_input_bytes(f->input) &&
-        lseek(fd, 0, SEEK_SET) == 0) {
-        size = (uint64_t)file.st_size;
-    } else if (copy_to_spool(f, spool)) {
-        fd = spool->fd;
-        size = spool->size;
-    } else {
-        return false;
-    }
+    const bool rewound = !unpack_is_compressed(f->input) && fstat(fd, &file) == 0 &&
+                         S_ISREG(file.st_mode) &&
+                         lseek(fd, 0, SEEK_CUR) == (off_t)unpack_input_bytes(f->input) &&
+                         lseek(fd, 0, SEEK_SET) == 0;
+    return rewound ? (uint64_t)file.st_size : 0;
+}
+
+static bool open_zip(struct archive_file *f, int fd, uint64_t size)
+{
     if (!zip_check(fd, size, &f->expected, f->why)) {
         return false;
     }
@@ -158,13 +157,35 @@ static bool finish_zip(const struct archive_file *f)
 
 /* -------------------------------------------------------------------- entries */
 
+static bool open_format(struct archive_file *f, int fd, struct spool *spool)
+{
+    if (is_zip(f->input)) {
+        const uint64_t size = size_in_place(f, fd);
+        return size > 0 ? open_zip(f, fd, size)
+                        : copy_to_spool(f, spool) && open_zip(f, spool->fd, spool->size);
+    }
+    if (open_tar(f)) {
+        return true;
+    }
+    /* A zip archive may follow any bytes.  That is tried only where it needs no copy. */
+    tar_seal_free(f->seal);
+    f->seal = NULL;
+    lib.archive_read_free(f->archive);
+    f->archive = batch_require(lib.archive_read_new());
+    if (!open_zip(f, fd, size_in_place(f, fd))) {
+        return false;
+    }
+    f->why[0] = 0;
+    return true;
+}
+
 struct archive_file *archive_file_open(int fd, struct spool *spool, char why[ARCHIVE_WHY_MAX])
 {
     struct archive_file *f = batch_allocate(sizeof *f);
     f->why = why;
     f->archive = batch_require(lib.archive_read_new());
     f->input = unpack_open(fd, why);
-    if (f->input == NULL || !(is_zip(f->input) ? open_zip(f, fd, spool) : open_tar(f))) {
+    if (f->input == NULL || !open_format(f, fd, spool)) {
         archive_file_free(f);
         return NULL;
     }

@@ -5,9 +5,11 @@
 #include "tools/lockctl/commands/tree/zip_check.h"
 
 #include "tools/lockctl/commands/tree/import_list.h"
+#include "tools/lockctl/commands/tree/tar_seal.h"
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 enum {
@@ -19,6 +21,9 @@ enum {
     FIELD_MAX = 0xffff, /* The longest name, extra fields, or comment. */
     EXTRA_ZIP64 = 0x0001,
     EXTRA_UNICODE_NAME = 0x7075,
+    MADE_ON_DOS = 0,
+    MADE_ON_UNIX = 3,
+    DOS_DIRECTORY = 0x10,
     FLAG_SIZES_FOLLOW = 1 << 3, /* The local header lacks the checksum and the sizes. */
 };
 
@@ -43,6 +48,7 @@ struct zip {
     int fd;
     uint64_t count;
     uint64_t central_at, central_end;
+    uint64_t end;    /* Of the whole archive, with its comment. */
     uint64_t prefix; /* Bytes that the offsets leave out: a program that unpacks the archive. */
     struct header central, local;
     uint8_t tail[END64_SIZE + LOCATOR_SIZE + END_SIZE + FIELD_MAX];
@@ -143,6 +149,7 @@ static bool read_end(struct zip *z, uint64_t size)
     if (at + END_SIZE + number(end + 20, 2) > tail_size) {
         return false;
     }
+    z->end = size - tail_size + at + END_SIZE + number(end + 20, 2);
     const bool zip64 = at >= END64_SIZE + LOCATOR_SIZE &&
                        memcmp(end - LOCATOR_SIZE, "PK\6\7", 4) == 0 &&
                        memcmp(end - LOCATOR_SIZE - END64_SIZE, "PK\6\6", 4) == 0;
@@ -157,12 +164,31 @@ static bool read_end(struct zip *z, uint64_t size)
     return central_size <= z->central_end && offset <= z->central_at;
 }
 
+/* Whether another archive, whose entries libarchive would skip, precedes or follows this one. */
+static bool is_joined(struct zip *z)
+{
+    uint8_t magic[5];
+    return (z->prefix > 0 && read_header(z, /* at= */ 0, /* central= */ false, &z->local)) ||
+           (read_at(z, z->end, magic, 3) && memcmp(magic, "\x1f\x8b\x08", 3) == 0) ||
+           (read_at(z, z->end + TAR_MAGIC_AT, magic, 5) && memcmp(magic, "ustar", 5) == 0);
+}
+
+/* Some programs mark a directory only by the attributes of Unix or DOS. */
+static bool is_directory(const struct header *central)
+{
+    const uint8_t last = central->name.size > 0 ? central->extra.data[-1] : 0;
+    const uint8_t made_on = central->bytes[5];
+    const uint64_t attributes = number(central->bytes + 38, 4);
+    return last == '/' || last == '\\' ||
+           (central->size == 0 && ((made_on == MADE_ON_UNIX && S_ISDIR(attributes >> 16)) ||
+                                   (made_on == MADE_ON_DOS && (attributes & DOS_DIRECTORY) != 0)));
+}
+
 static bool check_headers(struct zip *z, struct zip_counts *counts, char why[ARCHIVE_WHY_MAX])
 {
     const struct header *central = &z->central;
     uint64_t at = z->central_at, count = 0;
-    /* The prefix is another archive, whose entries libarchive would skip. */
-    if (z->prefix > 0 && read_header(z, /* at= */ 0, /* central= */ false, &z->local)) {
+    if (is_joined(z)) {
         return archive_fail(why, ARCHIVE_JOINED);
     }
     for (; at < z->central_end; at = central->end) {
@@ -175,8 +201,7 @@ static bool check_headers(struct zip *z, struct zip_counts *counts, char why[ARC
         if (++count > IMPORT_NODES_MAX) {
             return archive_fail(why, IMPORT_TOO_MANY);
         }
-        const uint8_t last = central->name.size > 0 ? central->extra.data[-1] : 0;
-        *(last == '/' || last == '\\' ? &counts->directories : &counts->files) += 1;
+        *(is_directory(central) ? &counts->directories : &counts->files) += 1;
     }
     /* Without zip64, some programs store only the lowest 16 bits of a larger number. */
     const bool counted =
