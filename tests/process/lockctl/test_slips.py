@@ -300,6 +300,8 @@ def _():
             refused(cell.lockctl(command, "unread", "@/no/such/file"), "No such file")
             refused(cell.lockctl(command, "unread", "@/"), "Is a directory")
         refused(cell.lockctl("put", "/ls/local/unread", "1", "/ls/test/unread", "2"), "twice")
+        refused(cell.lockctl("put", "/ls/local/first", "-", "/ls/local/unread", "@/dev/stdin",
+                             stdin=b"x"), "only one VALUE")
         refused(cell.lockctl("stat", "unread"), status=NO_NODE)
 
 

@@ -288,6 +288,14 @@ static bool is_new_name(const struct writing *w, const struct lockd_op *operatio
     return true;
 }
 
+/* Under its other names, standard input is opened again, which rewinds a file but not a pipe. */
+static bool consumes_stdin(const char *value)
+{
+    return strcmp(value, "-") == 0 ||
+           ((strcmp(value, "@/dev/stdin") == 0 || strcmp(value, "@/dev/fd/0") == 0) &&
+            lseek(STDIN_FILENO, 0, SEEK_CUR) < 0);
+}
+
 /* Fills in the operations from the NAME VALUE pairs.  Returns false, with a message, if one is
  * invalid. */
 static bool take_pairs(const struct writing *w, struct lockd_op *operations, size_t count)
@@ -301,11 +309,11 @@ static bool take_pairs(const struct writing *w, struct lockd_op *operations, siz
         if (op->name == NULL || !is_new_name(w, operations, i)) {
             return false;
         }
-        if (strcmp(value, "-") == 0 && uses_stdin) {
+        if (consumes_stdin(value) && uses_stdin) {
             usage_error(w->ctl, "only one VALUE can be -, for standard input");
             return false;
         }
-        uses_stdin |= strcmp(value, "-") == 0;
+        uses_stdin |= consumes_stdin(value);
         op->content = read_value(w->ctl, value, &op->content_size);
         if (op->content == NULL) {
             return false;
