@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """lockctl import refuses damaged archives and bombs, and export writes what that needs."""
 
+import base64
 import bz2
 import gzip
 import io
@@ -19,6 +20,10 @@ from harness.tap import case, main
 USAGE, NO_NODE, DENIED = 64, 66, 77
 SUFFIXES = ("tar", "tar.gz", "tar.bz2", "tar.xz", "tar.zst")
 FILES = {"noise": random.Random(1).randbytes(1500), "d/" + "n" * 120: b"long name", "empty": b""}
+EXPORT_OF_0_4_0 = gzip.decompress(base64.b64decode(
+    "H4sIAAAAAAAAA+3VMQqEQAwF0NR7ipxAEieZ9TqSUQRdhFXB4++wYGPvaJHXfEiTT5r0cD3Kosg/s3MSMQFrYBVRjn"
+    "nOVCsBUoFusC1r+0UsseopptlGWydctg/MPVIlVZFTO+ece47jF9jQ2ZgfAu77ELBNTXrHJqSYOq1NX3fXdBf5AWa1"
+    "WtkACgAA"))
 
 
 def tar_of(files, **options):
@@ -274,6 +279,18 @@ def _():
         file.flush()
         ok(cell.lockctl("import", file.name, "prefixed"))
         assert files_of(cell, "prefixed") == FILES
+
+
+@case("the checksum that 0.4.0 wrote after an archive's end is verified")
+def _():
+    with shared_cell(count=1) as cell:
+        archive = EXPORT_OF_0_4_0
+        for intact in (archive, archive + b"\n", archive.ljust(10240, b"\0")):
+            imports(cell, intact, {"f": b"of 0.4.0"})
+        for at in (512, -490, -1):
+            refuses(cell, flipped(archive, at), "checksum is wrong")
+        refuses(cell, archive[:-512], "checksum is missing")
+        refuses(cell, archive + archive, "joined")
 
 
 main()
