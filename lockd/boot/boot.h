@@ -80,6 +80,9 @@ bool boot_recover(const struct config *config, uint64_t wall_ms, bool salvage, F
 bool boot_restore(const struct config *config, const char *file, uint64_t wall_ms,
                   struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX]);
 
+/* Does data_dir have a store.db.before.N? */
+bool boot_has_earlier_stores(const struct config *config);
+
 /* Stops the store cleanly.  The store and the service may be NULL. */
 void boot_close(struct booted *booted);
 

@@ -163,6 +163,11 @@ bool command_recover(const struct config *config, const char *file, bool force, 
     printf("The old store is kept as %s/store.db.before, with its WAL if it had one; delete it "
            "when all is well.\n",
            config->data_dir);
+    if (boot_has_earlier_stores(config)) {
+        printf("Stores from before earlier recoveries or repairs are kept beside it, as "
+               "store.db.before.N.%s\n",
+               salvage ? "  They may have what this salvage has lost." : "");
+    }
     return true;
 }
 

@@ -22,7 +22,9 @@
 #include "lockd/boot/owner.h"
 #include "lockd/store/backup.h"
 
+#include <dirent.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -90,6 +92,20 @@ static bool refuse(char ret_error[BOOT_ERROR_MAX], const struct recovery *recove
     return false;
 }
 
+bool boot_has_earlier_stores(const struct config *config)
+{
+    DIR *folder = opendir(config->data_dir);
+    if (folder == NULL) {
+        return false;
+    }
+    bool found = false;
+    for (const struct dirent *entry; !found && (entry = readdir(folder)) != NULL;) {
+        found = fnmatch("store.db.before.[1-9]*", entry->d_name, /* flags= */ 0) == 0;
+    }
+    closedir(folder);
+    return found;
+}
+
 /* Adds where the data may still be to the reason why this store can't be recovered.
  * `has_rows`: it has a state, although a damaged one. */
 static bool suggest_other_data(const struct config *config, bool has_rows,
@@ -119,6 +135,11 @@ static bool suggest_other_data(const struct config *config, bool has_rows,
             "as store.db-wal if that exists.  Then try `lockd "
             "recover` with that folder as \"data_dir\", or `lockdump --copy`.",
             before);
+    }
+    if (boot_has_earlier_stores(config)) {
+        size = strlen(ret_error);
+        snprintf(ret_error + size, BOOT_ERROR_MAX - size,
+                 "\nEach store.db.before.N in data_dir is an even earlier store.");
     }
     return false;
 }

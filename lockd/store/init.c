@@ -16,7 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { BALLAST_BYTES = 16 * 1024 * 1024 };
+enum { BALLAST_BYTES = 16 * 1024 * 1024, KEPT_STORES_MAX = 100000 };
 
 static enum store_rc run_sql(struct store *store, const char *sql)
 {
@@ -156,6 +156,40 @@ bool store_has_replaced_wal(const struct store *store)
     return file.known && file.incarnation == 0; /* It has never been started. */
 }
 
+/* Is `name` free, or already a second name of `other`? */
+static bool is_spare(const struct store *store, const char *name, const char *other)
+{
+    struct stat file;
+    return fstatat(store->dir, name, &file, AT_SYMLINK_NOFOLLOW) != 0
+               ? errno == ENOENT
+               : is_linked(store, name, other);
+}
+
+/* A store that was replaced earlier may be the only intact one, so it moves to the first free
+ * number.  Both files get their new names before either loses its old one.  Links of an
+ * interrupted run are reused. */
+static bool number_earlier_store(const struct store *store)
+{
+    if (is_spare(store, STORE_BEFORE, STORE_FILE) && is_spare(store, STORE_BEFORE_WAL, STORE_WAL)) {
+        return true;
+    }
+    for (unsigned number = 1; number <= KEPT_STORES_MAX; number++) {
+        char file[sizeof(STORE_BEFORE) + 16], wal[sizeof(file) + 4];
+        snprintf(file, sizeof(file), STORE_BEFORE ".%u", number);
+        snprintf(wal, sizeof(wal), "%s-wal", file);
+        const bool has_wal = faccessat(store->dir, STORE_BEFORE_WAL, F_OK, 0) == 0;
+        if (is_spare(store, file, STORE_BEFORE) &&
+            (is_spare(store, wal, STORE_BEFORE_WAL) ||
+             (!has_wal && is_linked(store, file, STORE_BEFORE)))) {
+            return (link_file(store, STORE_BEFORE, file) || errno == EEXIST) &&
+                   (link_file(store, STORE_BEFORE_WAL, wal) || errno == EEXIST) &&
+                   fsync(store->dir) == 0;
+        }
+    }
+    errno = EMLINK;
+    return false;
+}
+
 /* Gives both files of the existing store a second name.  An empty WAL is deleted instead,
  * because a power cut could undo its truncation. */
 static bool back_up_old_store(const struct store *store)
@@ -163,10 +197,8 @@ static bool back_up_old_store(const struct store *store)
     struct stat wal;
     const bool is_empty =
         fstatat(store->dir, STORE_WAL, &wal, /* flags= */ 0) == 0 && wal.st_size == 0;
-    const bool has_file = faccessat(store->dir, STORE_FILE, F_OK, 0) == 0;
-    return remove_file(store, STORE_BEFORE_WAL) &&
-           (!has_file ||
-            (remove_file(store, STORE_BEFORE) && link_file(store, STORE_FILE, STORE_BEFORE))) &&
+    return number_earlier_store(store) && remove_file(store, STORE_BEFORE_WAL) &&
+           remove_file(store, STORE_BEFORE) && link_file(store, STORE_FILE, STORE_BEFORE) &&
            (is_empty ? remove_file(store, STORE_WAL)
                      : link_file(store, STORE_WAL, STORE_BEFORE_WAL)) &&
            fsync(store->dir) == 0;

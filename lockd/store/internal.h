@@ -309,8 +309,7 @@ enum store_rc store_make(const char *dir, const struct store_content *content, c
 
 /* The same in the folder that `store` has locked.  The path of `store` must be that of
  * `store.db.new`.  With `replace`, the existing store is kept as `store.db.before`, with its
- * WAL.
- */
+ * WAL, and an earlier one of that name as `store.db.before.N`. */
 enum store_rc store_make_file(struct store *store, const struct store_content *content,
                               bool replace);
 

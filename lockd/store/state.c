@@ -8,9 +8,11 @@
  */
 #include "lockd/store/internal.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 struct row_sink {
     struct store *store;
@@ -41,6 +43,11 @@ enum store_rc store_replace(struct store *old, const struct store_content *conte
         old->survey != NULL ? STORE_OK : store_wal_checkpoint(old, /* truncate= */ true);
     if (rc != STORE_OK) {
         return rc;
+    }
+    /* That WAL is already kept with its own store, and must not be kept with this one. */
+    if (store_has_replaced_wal(old) &&
+        (unlinkat(old->dir, STORE_WAL, /* flags= */ 0) != 0 || fsync(old->dir) != 0)) {
+        return store_fail(old, STORE_IO, "%s-wal: %s", old->path, strerror(errno));
     }
     struct store store = {.dir = old->dir, .copy = 1};
     if (asprintf(&store.path, "%s.new", old->path) < 0) {

@@ -2,6 +2,7 @@
 """Recovery: `lockd recover` and `restore` start a new cell, a copied store is refused until it
 is adopted, and a damaged replica fetches its state from the others."""
 
+import os
 import shutil
 import sqlite3
 import struct
@@ -265,6 +266,50 @@ def _():
         assert (replica.folder / "store.db.before").read_bytes() == damaged
         check_new_cell(replica, session, token)
         session.close_connection()
+
+
+def kept_stores(replica):
+    return {path.name.removeprefix("store.db.before"): path.read_bytes()
+            for path in replica.folder.glob("store.db.before*")}
+
+
+@case("recover: every earlier store stays with its WAL, also after an interrupted run")
+def _():
+    with Cell(count=1) as cell:
+        cell.start()
+        replica = cell.replicas[0]
+        with cell.client() as client:
+            client.call("node.put", name=NAME, content="precious")
+        replica.kill()
+        store = replica.folder / "store.db"
+        first, wal = store.read_bytes(), (replica.folder / "store.db-wal").read_bytes()
+        status, text = command(replica, "recover", "--force")
+        assert status == 0 and "store.db.before.N" not in text, text
+        second = store.read_bytes()
+        shutil.copytree(replica.folder, cell.folder / "recovered",
+                        ignore=shutil.ignore_patterns("*.sock"))
+        # The links that a crash leaves after each step, and the files that it has deleted.
+        numbered = [(".before", ".before.1"), (".before-wal", ".before.1-wal")]
+        for links, deleted in (([], []), ([(".before-wal", "-wal")], []), (numbered[:1], []),
+                               (numbered, []), (numbered, [".before-wal"]),
+                               (numbered + [("", ".before")], [".before-wal"])):
+            shutil.rmtree(replica.folder)
+            shutil.copytree(cell.folder / "recovered", replica.folder)
+            for name, link in links:
+                (replica.folder / f"store.db{link}").unlink(missing_ok=True)
+                os.link(f"{store}{name}", f"{store}{link}")
+            for name in deleted:
+                os.unlink(f"{store}{name}")
+            status, text = command(replica, "recover", "--salvage", "--force")
+            assert status == 0, text
+            assert kept_stores(replica) == {"": second, ".1": first, ".1-wal": wal}, links
+            assert "store.db.before.N" in text, text
+        third = store.read_bytes()
+        assert command(replica, "recover", "--force")[0] == 0
+        assert kept_stores(replica) == {"": third, ".1": first, ".1-wal": wal, ".2": second}
+        replica.start()
+        with cell.client() as client:
+            assert client.call("node.get", name=NAME)["content"] == "precious"
 
 
 @case("recover --salvage: a log that begins with slot 1 replaces damaged tables")
