@@ -46,6 +46,11 @@ static bool put_first_rows(struct store *store, const struct store_content *cont
     if (!store_meta_put(store, META_INCARNATION, bytes_of(buffer, w.size))) {
         return false;
     }
+    /* The stamp shows that this store hasn't run yet, which an old build's store doesn't. */
+    store->stamp.closed = true;
+    if (content->incarnation == 0 && !store_stamp_put(store)) {
+        return false;
+    }
     const struct store_set start = {.members = &content->hard->members};
     memset(buffer, 0, sizeof(buffer));
     return store_meta_put(store, META_CHOSEN, bytes_of(buffer, 8)) &&
@@ -101,7 +106,7 @@ static enum store_rc write_file(struct store *store, const struct store_content 
 /* Reserves space that an operator can free by hand when the disk is full. */
 static enum store_rc make_ballast(struct store *store)
 {
-    const int fd = openat(store->dir, "ballast", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    const int fd = openat(store->dir, STORE_BALLAST, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (fd < 0) {
         return store_fail(store, STORE_IO, "%s: no ballast file: %s", store->path,
                           strerror(errno));

@@ -40,6 +40,7 @@
 #define STORE_BEFORE_WAL STORE_BEFORE "-wal"
 #define STORE_RESCUED STORE_FILE ".rescued" /* A file that was deleted; see watch.c. */
 #define STORE_LOCK "store.lock"             /* See lock.c and witness.c. */
+#define STORE_BALLAST "ballast"
 #define STORE_SOCKET "lockd.sock"           /* The default of `local_socket`. */
 #define STORE_OLD_BUILDS "old-builds"       /* See store_has_old_builds(). */
 #define STORE_MAGIC "SQLite format 3"       /* The first bytes of the file. */
@@ -52,6 +53,7 @@ enum {
     STORE_IDENTITY_MAX = 10 + STORE_CELL_MAX, /* Bytes of META_IDENTITY. */
     STORE_APPLIED_MAX = 36 + PAXOS_HARD_MAX,  /* Bytes of META_APPLIED. */
     STORE_ERROR_MAX = 1024,
+    STORE_SAME_TIME_MS = 50, /* The file times that one step sets differ by less. */
     WAL_HEADER = 32,
     WAL_FRAME_HEADER = 24,
     WAL_FRAME = WAL_FRAME_HEADER + STORE_PAGE,
@@ -226,6 +228,8 @@ struct store {
     struct wal_scan wal; /* While serving: as of the last confirmed commit. */
     struct store_stamp stamp;
     bool after_old_build; /* A build before 0.4.0 ran it last. */
+    bool after_deletion;  /* The folder's last change before store_lock() deleted a file. */
+    bool made_lock;       /* store_lock() has created store.lock. */
     struct store_watch watch;
     struct survey *survey;        /* Instead of `db`, with STORE_INSPECT and STORE_RECOVER. */
     bool incomplete, wal_damaged; /* What the survey has found. */

@@ -19,8 +19,10 @@
  */
 #include "lockd/store/internal.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -61,6 +63,34 @@ static int lock_file(int fd, bool write)
     return rc != 0 && errno == EINVAL ? 0 : rc;
 }
 
+static int64_t ms_of(struct timespec time)
+{
+    return (int64_t)time.tv_sec * 1000 + time.tv_nsec / 1000000;
+}
+
+/* Creating or renaming a file sets its ctime together with the folder's mtime.  So if the folder is
+ * newer than all its files, one was deleted or moved away.  See witness.c for the use. */
+static bool is_after_deletion(const struct store *store, const char *dir)
+{
+    struct stat folder, file;
+    struct dirent **entries = NULL;
+    const int count = stat(dir, &folder) == 0 ? scandir(dir, &entries, NULL, NULL) : -1;
+    bool is_newest = count > 0;
+    for (int i = 0; i < count; i++) {
+        const char *name = entries[i]->d_name;
+        if (is_newest && strcmp(name, ".") != 0 && strcmp(name, "..") != 0) {
+            /* The lock is never renamed, and give_to_owner() changes its ctime. */
+            const struct timespec *changed =
+                strcmp(name, STORE_LOCK) == 0 ? &file.st_mtim : &file.st_ctim;
+            is_newest = fstatat(store->dir, name, &file, AT_SYMLINK_NOFOLLOW) == 0 &&
+                        ms_of(folder.st_mtim) > ms_of(*changed) + STORE_SAME_TIME_MS;
+        }
+        free(entries[i]);
+    }
+    free((void *)entries);
+    return is_newest;
+}
+
 enum store_rc store_lock(struct store *store, const char *dir, bool make)
 {
     store->dir = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -75,6 +105,8 @@ enum store_rc store_lock(struct store *store, const char *dir, bool make)
     /* A folder without a store stays as it is, and so does one that is only inspected. */
     const bool write = store->mode != STORE_INSPECT;
     const bool create = make || (write && faccessat(store->dir, STORE_FILE, F_OK, 0) == 0);
+    store->after_deletion = is_after_deletion(store, dir);
+    store->made_lock = create && faccessat(store->dir, STORE_LOCK, F_OK, 0) != 0;
     store->lock = openat(
         store->dir, STORE_LOCK,
         (write ? O_RDWR : O_RDONLY) | (create ? O_CREAT : 0) | O_NOFOLLOW | O_CLOEXEC, 0600);

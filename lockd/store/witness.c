@@ -25,7 +25,8 @@
  *     both files replaced by older copies           the witness
  *     WAL of release 0.3.0 or earlier missing       an incarnation without a stamp, because these
  *                                                   releases always leave a WAL; or a lockd.sock
- *                                                   that is newer than store.db
+ *                                                   that is newer than store.db; or, if store.db
+ *                                                   shows no run, the time of the folder
  *
  * If commits are missing, a start and `lockd adopt` refuse the store and change nothing.  Three
  * losses look like a legitimate store, and only the other members can detect them:
@@ -33,13 +34,14 @@
  * - the end of the WAL, if store.lock is lost too, or a power cut has taken its latest writes;
  * - an old copy of all three files, put in place while the replica was stopped;
  * - the WAL of release 0.3.0 or earlier, if it is only cut off, or if store.db shows no run of such
- *   a release and the replica has left no socket.
+ *   a release, the replica has left no socket, and the folder was copied or changed again.
  *
  * The unsynced witness survives a crash of the process, and the kernel stores it within about half
  * a minute.  It costs five system calls for each commit, and two more syncs for each WAL
  * checkpoint.  A counter in `meta` instead would add a page to most commits.  The files' times
  * can't replace the witness either, because copying and touch(1) change them.
  */
+#include "lockd/store/libc.h"
 #include "lockd/store/pages.h"
 
 #include "paxos/base/hash.h"
@@ -251,6 +253,30 @@ static bool lacks_wal_of_old_build(const struct store *store)
                 : socket.st_mtim.tv_nsec > file.st_mtim.tv_nsec);
 }
 
+/* Does the folder still have the files that an operator may delete?  These are the ballast and,
+ * if store.db was made later than the ballast, the store that it has replaced. */
+static bool has_spare_files(const struct store *store)
+{
+    struct statx ballast, file;
+    if (statx(store->dir, STORE_BALLAST, /* flags= */ 0, STATX_MTIME, &ballast) != 0 ||
+        statx(store->dir, STORE_FILE, /* flags= */ 0, STATX_BTIME, &file) != 0) {
+        return false;
+    }
+    const int64_t later_ms =
+        (file.stx_btime.tv_sec - ballast.stx_mtime.tv_sec) * 1000 +
+        ((int64_t)file.stx_btime.tv_nsec - ballast.stx_mtime.tv_nsec) / 1000000;
+    return (file.stx_mask & STATX_BTIME) == 0 || later_ms <= STORE_SAME_TIME_MS ||
+           faccessat(store->dir, STORE_BEFORE, F_OK, /* flags= */ 0) == 0;
+}
+
+/* After its first run and a clean stop, an old build leaves store.db as it was made.  Only the
+ * folder shows that a file was deleted since, and nothing shows which one. */
+static bool may_lack_first_wal(const struct store *store)
+{
+    return store->wal_file < 0 && store->stamp.incarnation == 0 && !store->stamp.stamped &&
+           store->after_deletion && has_spare_files(store);
+}
+
 enum store_rc store_check_complete(struct store *store)
 {
     struct witness witness = {.identity = 0};
@@ -273,6 +299,14 @@ enum store_rc store_check_complete(struct store *store)
     } else if (store->stamp.known && lacks_wal_of_old_build(store)) {
         why = STORE_WAL " is missing, and builds before 0.4.0 need it even after a clean stop "
                         "(if sqlite3 has merged it into " STORE_FILE ", create an empty one)";
+    } else if (store->stamp.known && may_lack_first_wal(store)) {
+        why = STORE_WAL " is missing, and a file was deleted from this folder; builds before 0.4.0 "
+                        "keep all of their first run in it (if this store has never been started, "
+                        "create an empty one)";
+        /* Release 0.1.0 has no store.lock.  A new one would hide the deletion next time. */
+        if (store->made_lock) {
+            (void)unlinkat(store->dir, STORE_LOCK, /* flags= */ 0);
+        }
     }
     return why == NULL ? STORE_OK
                        : store_fail(store, STORE_INCOMPLETE, "%s: %s", store->folder, why);

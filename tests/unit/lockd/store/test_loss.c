@@ -185,6 +185,44 @@ static void a_socket_shows_a_run_that_the_file_lacks(void **state)
     remove_stores();
 }
 
+static void a_deletion_shows_the_first_run_of_an_old_build(void **state)
+{
+    (void)state;
+    static const struct {
+        bool old_build;
+        const char *command; /* `later` is a deletion some time after the store was made. */
+        enum store_rc rc;
+    } cases[] = {
+        {true, "later", STORE_INCOMPLETE},
+        {true, "touch x; sleep 0.1; rm x; chmod u+r store.lock", STORE_INCOMPLETE},
+        {true, "sleep 0.1; rm store.lock", STORE_INCOMPLETE}, /* As in release 0.1.0. */
+        {true, "touch -d @1 ballast; touch store.db.before; later", STORE_INCOMPLETE},
+        {true, "touch store.db-wal; later", STORE_OK},
+        {true, "rm ballast; later", STORE_OK},
+        {true, "sleep 0.1; touch lockd.json", STORE_OK},
+        {false, "later", STORE_OK},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        char command[128];
+        scene_make_dir(dir);
+        assert_int_equal(scene_init(dir, detail, sizeof(detail)), STORE_OK);
+        if (cases[i].old_build) {
+            scene_sql(dir, "store.db", "DELETE FROM meta WHERE id = 9");
+        }
+        snprintf(command, sizeof(command), "later() { touch -d '1 hour' .; }; touch ballast; %s",
+                 cases[i].command);
+        shell(command);
+        for (int attempt = 0; attempt < 2; attempt++) {
+            store = NULL;
+            if (store_open(dir, STORE_SERVE, &store, detail, sizeof(detail)) != cases[i].rc) {
+                fail_msg("%s: attempt %d: %s", cases[i].command, attempt, detail);
+            }
+            store_close(store);
+        }
+        scene_remove_dir(dir);
+    }
+}
+
 static void no_commit_counts_after_the_files_have_changed(void **state)
 {
     (void)state;
@@ -256,6 +294,7 @@ int main(void)
         cmocka_unit_test(a_checkpoint_by_another_program_loses_nothing),
         cmocka_unit_test(the_wal_of_an_old_build_is_missed),
         cmocka_unit_test(a_socket_shows_a_run_that_the_file_lacks),
+        cmocka_unit_test(a_deletion_shows_the_first_run_of_an_old_build),
         cmocka_unit_test(no_commit_counts_after_the_files_have_changed),
         cmocka_unit_test(old_contents_of_all_files_are_refused_if_the_replica_saw_them),
         cmocka_unit_test(harmless_changes_stop_nothing),
