@@ -104,6 +104,33 @@ def _():
         assert restored.returncode == 0, restored
 
 
+@case("FILE: replaces a backup of the same cell, refuses a store, and keeps anything else")
+def _():
+    with shared_cell(**STEADY) as cell, Cell(1) as other:
+        other.start()
+        ours, theirs, folder = cell.replicas[0], other.replicas[0], cell.folder / "nightly"
+        folder.mkdir()
+        path = folder / "f"
+        for name in ("store.db", "store.db-wal"):
+            fails(1, theirs.lockctl("backup", theirs.folder / name), "a replica's store")
+        path.touch()  # As from mktemp(1).
+        for _ in range(2):
+            ok(ours.lockctl("backup", path))
+        assert names(folder) == ["f"]
+        for _ in range(2):
+            good = path.read_bytes()
+            done = theirs.lockctl("backup", path)
+            assert done.returncode == 0 and b"f-replaced-1" in done.stderr, done
+            assert (folder / "f-replaced-1").read_bytes() == good
+            ok(ours.lockctl("backup", path))
+        assert names(folder) == ["f", "f-replaced-1", "f-replaced-2"]
+        for number in (3, 4):
+            path.write_text(f"key {number}")
+            ok(ours.lockctl("backup", path))
+        assert [(folder / f"f-replaced-{n}").read_text() for n in (3, 4)] == ["key 3", "key 4"]
+        ok(verify(path))
+
+
 @case("--verify names what a file is instead of a backup")
 def _():
     with shared_cell(**STEADY) as cell:

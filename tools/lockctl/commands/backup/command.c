@@ -27,6 +27,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 enum { DISK_RESERVE_MIB = 64 }; /* The default of "disk_reserve_mib" in lockd.conf. */
@@ -284,6 +285,57 @@ static enum exit_code fail_folder(const struct lockctl *ctl, const char *what)
     return busy ? EXIT_AGAIN : EXIT_OTHER;
 }
 
+/* Only a backup of the same cell is outdated by a new one.  Any other file at `path` gets a second
+ * name, `ret_kept`, or else that is "".  A cell that takes turns with others at one path reuses its
+ * name, so that a script doesn't fill the disk.  False: see errno. */
+static bool keep_occupant(const char *path, const char *cell_id, char ret_kept[PATH_MAX])
+{
+    char id[17], other_id[17];
+    const enum backup_occupant occupant = backup_identify(path, id);
+    ret_kept[0] = '\0';
+    if (occupant == OCCUPANT_NONE ||
+        (occupant == OCCUPANT_BACKUP && (id[0] == '\0' || strcmp(id, cell_id) == 0))) {
+        return true;
+    }
+    for (unsigned number = 1;; number++) {
+        struct stat found;
+        if (snprintf(ret_kept, PATH_MAX, "%s-replaced-%u", path, number) >= PATH_MAX) {
+            errno = ENAMETOOLONG;
+            return false;
+        }
+        if (lstat(ret_kept, &found) != 0 ||
+            (occupant == OCCUPANT_BACKUP &&
+             backup_identify(ret_kept, other_id) == OCCUPANT_BACKUP && strcmp(id, other_id) == 0)) {
+            /* A link leaves FILE in place until it is replaced, but isn't always possible. */
+            return link(path, ret_kept) == 0 || rename(path, ret_kept) == 0;
+        }
+    }
+}
+
+/* Finishes the file, and keeps a file that it must not destroy. */
+static bool finish(const struct lockctl *ctl, const char *path, struct backup_file *file,
+                   const struct backup_facts *facts, struct backup_result *ret_result)
+{
+    char why[BACKUP_WHY_MAX], kept[PATH_MAX] = "";
+    if (strcmp(path, "-") != 0 && !keep_occupant(path, facts->cell_id, kept)) {
+        print_error(ctl, /* name= */ NULL,
+                    "FILE isn't a backup of this cell, and can't be renamed: %s; give another FILE",
+                    strerror(errno));
+        return false;
+    }
+    const bool finished = backup_finish(file, facts, ret_result, why);
+    if (!finished) {
+        print_error(ctl, /* name= */ NULL, "%s", why);
+    }
+    if (kept[0] != '\0' && finished) {
+        print_error(ctl, kept, "the earlier FILE is kept here, because it isn't a backup of this "
+                               "cell, or is from before a restore or recovery");
+    } else if (kept[0] != '\0' && rename(kept, path) == 0) {
+        (void)unlink(kept); /* rename() leaves both links of one file. */
+    }
+    return finished;
+}
+
 /* Fetches the snapshot into `file`, finishes the file, and prints the result.  With --keep,
  * `path` is `folder->file`. */
 static enum exit_code fill(struct admin_request *a, const struct backup_line *o, const char *path,
@@ -292,7 +344,6 @@ static enum exit_code fill(struct admin_request *a, const struct backup_line *o,
     const uint64_t start_ms = clock_now_ms();
     struct backup_fetched fetched;
     struct backup_result result;
-    char why[BACKUP_WHY_MAX];
     const enum exit_code code =
         backup_fetch(a, file, /* only_current= */ o->keep > 0, &fetched);
     if (code != EXIT_DONE) {
@@ -302,8 +353,7 @@ static enum exit_code fill(struct admin_request *a, const struct backup_line *o,
         !(backup_folder_name(folder, &fetched.facts) && backup_rename(file, path))) {
         return fail_folder(a->ctl, "the backup can't be named");
     }
-    if (!backup_finish(file, &fetched.facts, &result, why)) {
-        print_error(a->ctl, /* name= */ NULL, "%s", why);
+    if (!finish(a->ctl, path, file, &fetched.facts, &result)) {
         return EXIT_OTHER;
     }
     print_result(a->ctl, path, &fetched, &result);
@@ -389,6 +439,13 @@ static enum exit_code cmd_backup(struct lockctl *ctl, int argc, char **argv)
         return usage_error(ctl,
                            "standard output is a terminal; redirect it, and don't pass -t to "
                            "ssh, docker or kubectl");
+    }
+    char cell_id[17];
+    if (strcmp(path, "-") != 0 && backup_identify(path, cell_id) == OCCUPANT_STORE) {
+        print_error(ctl, /* name= */ NULL,
+                    "FILE is a replica's store or a write-ahead log, which the backup would "
+                    "replace; give the name of a new file");
+        return EXIT_OTHER;
     }
     return make(ctl, &o, path, /* folder= */ NULL);
 }

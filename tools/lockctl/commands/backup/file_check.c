@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #define RESTORABLE "; its state is intact, so `lockd restore` still accepts it"
 
@@ -149,4 +150,47 @@ enum backup_verdict backup_check(const char *file, uint64_t now_ms,
     }
     backup_input_close(&input);
     return verdict;
+}
+
+static void read_cell_id(const char *path, char ret_cell_id[17])
+{
+    sqlite3 *db = NULL;
+    sqlite3_stmt *stmt = NULL;
+    if (backup_open_named(path, SQLITE_OPEN_READONLY, &db) == SQLITE_OK &&
+        sqlite3_prepare_v2(db, "SELECT value FROM backup WHERE name = 'cell_id'", -1, &stmt,
+                           NULL) == SQLITE_OK &&
+        sqlite3_step(stmt) == SQLITE_ROW && sqlite3_column_text(stmt, 0) != NULL) {
+        snprintf(ret_cell_id, 17, "%s", (const char *)sqlite3_column_text(stmt, 0));
+    }
+    sqlite3_finalize(stmt);
+    sqlite3_close(db);
+}
+
+enum backup_occupant backup_identify(const char *path, char ret_cell_id[17])
+{
+    enum { APPLICATION_AT = 68 };
+    char header[APPLICATION_AT + 4] = "";
+    struct stat found, link;
+    ret_cell_id[0] = '\0';
+    if (stat(path, &found) != 0 || lstat(path, &link) != 0 || !S_ISREG(found.st_mode)) {
+        return OCCUPANT_NONE;
+    }
+    FILE *file = fopen(path, "re");
+    if (file != NULL) {
+        (void)!fread(header, 1, sizeof header, file);
+        fclose(file);
+    }
+    const bool is_sqlite = strncmp(header, "SQLite format 3", sizeof header) == 0;
+    if ((is_sqlite && memcmp(header + APPLICATION_AT, "lock", 4) == 0) ||
+        memcmp(header, "\x37\x7f\x06", 3) == 0) {
+        return OCCUPANT_STORE;
+    }
+    if (S_ISLNK(link.st_mode) || found.st_size == 0) {
+        return OCCUPANT_NONE;
+    }
+    if (!is_sqlite || memcmp(header + APPLICATION_AT, "lkbp", 4) != 0) {
+        return OCCUPANT_OTHER;
+    }
+    read_cell_id(path, ret_cell_id);
+    return OCCUPANT_BACKUP;
 }

@@ -36,4 +36,16 @@ enum backup_verdict backup_check(const char *file, uint64_t now_ms,
                                  struct backup_summary *ret_summary,
                                  char ret_why[BACKUP_WHY_MAX]);
 
+/* What a new backup would replace. */
+enum backup_occupant {
+    OCCUPANT_NONE,   /* No content: no file, an empty one, or a symbolic link. */
+    OCCUPANT_BACKUP, /* A backup, even a damaged one. */
+    OCCUPANT_STORE,  /* A replica's store or its WAL, also behind a symbolic link. */
+    OCCUPANT_OTHER,  /* Any other file, or one that can't be read. */
+};
+
+/* Identifies a file without verifying it.  `ret_cell_id` is "" unless a backup has a readable
+ * one. */
+enum backup_occupant backup_identify(const char *path, char ret_cell_id[17]);
+
 #endif
