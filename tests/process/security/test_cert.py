@@ -111,6 +111,23 @@ def _():
         assert (authority.folder / "ca.key").stat().st_mode & 0o777 == 0o600
 
 
+@case("a change of the CA drops no key or certificate that it can't read")
+def _():
+    with Authority() as authority, Authority() as other:
+        folder = authority.folder
+        key, pem = ((other.folder / name).read_text() for name in ("ca.key", "ca.pem"))
+        for verb in ("new-ca", "drop-old-ca"):
+            for name, more in (("ca.pem", key), ("ca.key", pem),
+                               ("ca.pem", pem.replace("MII", "!", 1) + pem)):
+                own = (folder / name).read_text()
+                (folder / name).write_text(own + more)
+                done = run(LOCKCTL, "cert", "--dir", folder, verb)
+                assert done.returncode == OTHER and b"would be lost" in done.stderr, done
+                assert (folder / name).read_text() == own + more
+                (folder / name).write_text(own)
+            authority.cert(verb)
+
+
 @case("a subject is renewed, and the files of every other one stay")
 def _():
     with Authority() as authority:

@@ -83,7 +83,8 @@ static enum exit_code make_new_ca(struct maker *m, char **arguments)
     if (arguments[0] != NULL) {
         return usage_error(m->ctl, "new-ca takes no arguments");
     }
-    if (!cert_folder_load(&m->folder) || !cert_folder_load_lists(&m->folder)) {
+    if (!cert_folder_load(&m->folder) || !cert_folder_load_lists(&m->folder) ||
+        !cert_folder_check_all_read(&m->folder)) {
         return EXIT_OTHER;
     }
     if (cert_folder_old_ca(&m->folder).x509 != NULL) {
@@ -129,7 +130,8 @@ static enum exit_code drop_old_ca(struct maker *m, char **arguments)
     if (arguments[0] != NULL) {
         return usage_error(m->ctl, "drop-old-ca takes no arguments");
     }
-    if (!cert_folder_load(&m->folder) || !cert_folder_load_lists(&m->folder)) {
+    if (!cert_folder_load(&m->folder) || !cert_folder_load_lists(&m->folder) ||
+        !cert_folder_check_all_read(&m->folder)) {
         return EXIT_OTHER;
     }
     const struct certificate old = cert_folder_old_ca(&m->folder);

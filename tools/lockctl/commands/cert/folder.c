@@ -315,6 +315,34 @@ bool cert_folder_load_lists(struct cert_folder *folder)
     return load(folder, CERT_LIST, "");
 }
 
+bool cert_folder_check_all_read(const struct cert_folder *folder)
+{
+    for (enum cert_item kind = 0; kind < CERT_ITEMS; kind++) {
+        char path[PATH_MAX], line[128];
+        if (!cert_folder_path(folder, kinds[kind].name, kinds[kind].suffix, path)) {
+            return false;
+        }
+        FILE *file = fopen(path, "re");
+        if (file == NULL) {
+            return fail(folder, path, "");
+        }
+        int blocks = 0;
+        while (fgets(line, sizeof line, file) != NULL) {
+            /* openssl-ecparam(1) writes the name of the curve before a key. */
+            blocks += strstr(line, "-----BEGIN ") != NULL && strstr(line, "PARAMETERS") == NULL;
+        }
+        fclose(file);
+        if (blocks > OPENSSL_sk_num(folder->items[kind])) {
+            print_error(folder->ctl, path,
+                        "a PEM block is damaged or isn't a %s, and would be lost; repair it, or "
+                        "move it to another file",
+                        kinds[kind].noun);
+            return false;
+        }
+    }
+    return true;
+}
+
 struct certificate cert_folder_old_ca(const struct cert_folder *folder)
 {
     return own_ca(folder, 1);

@@ -38,6 +38,8 @@ bool cert_folder_lock(struct cert_folder *folder);
 /* Locks the folder, reads ca.pem and ca.key, and sets `newest`. */
 bool cert_folder_load(struct cert_folder *folder);
 bool cert_folder_load_lists(struct cert_folder *folder);
+/* After both: fails if a file has more than was read, which a change of the CA would drop. */
+bool cert_folder_check_all_read(const struct cert_folder *folder);
 
 /* Sets `*ret_x509` to the first certificate of NAME.pem, which the caller frees, or to NULL if
  * the file is missing or has none. */
