@@ -297,6 +297,17 @@ without_peers() {
     grep -v '^ *"[0-9]*": "' "$1" || true
 }
 
+# Renames a file to the first free name of $1.old, $1.old.2 and so on.
+set_aside() {
+    kept=$1.old number=1
+    while [ -e "$kept" ] || [ -L "$kept" ]; do
+        number=$((number + 1))
+        kept=$1.old.$number
+    done
+    mv "$1" "$kept"
+    echo "lockd-install: the earlier $1 is kept as $kept" >&2
+}
+
 # $files/lockd.json is the configuration as it was installed, by which an edit shows.
 install_files() {
     mkdir -p "$files"
@@ -310,12 +321,14 @@ install_files() {
             [ "$(without_peers "$config")" != "$(without_peers "$stage/lockd.json")" ]; then
             restart=yes
         fi
-        [ -n "$known" ] || [ ! -e "$config" ] || mv "$config" "$config.old"
+        [ -n "$known" ] || [ ! -e "$config" ] || set_aside "$config"
         cp -p "$stage/lockd.json" "$stage/config"
         mv "$stage/config" "$config"
     fi
     for name in lockd.json lockctl.env $copied; do
         if ! cmp -s "$stage/$name" "$files/$name"; then
+            # Without a manifest, the file isn't a copy from a folder of lockctl setup.
+            [ -e "$files/manifest" ] || [ ! -e "$files/$name" ] || set_aside "$files/$name"
             sync "$stage/$name"
             mv "$stage/$name" "$files/$name"
         fi

@@ -168,6 +168,23 @@ def _():
         assert "replica 2 " in ok(site.shell(f"lockdump --meta {machine.store}"))
 
 
+@case("lockd-install keeps every configuration and key that it didn't install")
+def _():
+    with new_site() as site:
+        machine = site.machine()
+        ok(site.shell(f"lockctl setup a {machine.host}"))
+        etc = machine.root / "etc/lockd"
+        (etc / "a").mkdir(parents=True, exist_ok=True)
+        for name in ("a.json", "a.json.old", "a/replica.key"):
+            (etc / name).write_text(name)
+        ok(machine.try_install())
+        ok(site.shell("lockctl setup --dir a --renew"))
+        ok(machine.try_install())
+        assert {path.name: path.read_text() for path in etc.rglob("*.old*")} == {
+            "a.json.old": "a.json.old", "a.json.old.2": "a.json",
+            "replica.key.old": "a/replica.key"}
+
+
 @case("lockd-install listens on all interfaces behind NAT, and works without systemd")
 def _():
     with new_site() as site:
