@@ -23,6 +23,7 @@
  * - A principal that may change the ACLs of any node can learn which ACLs exist.
  * - A principal that may delete and create a node can replace its ACLs by the directory's.
  */
+#include "lease/acl_list.h"
 #include "lease/state/acl_index.h"
 #include "lease/state/quota.h"
 #include "paxos/base/pure.h"
@@ -195,6 +196,37 @@ struct bytes acl_next_included(struct bytes *rest)
 struct bytes acl_lines(const struct node *file)
 {
     return without_mark(node_content(file));
+}
+
+/* Returns the next entry that isn't empty, or an empty one at the end. */
+static struct bytes next_full_entry(struct bytes *rest)
+{
+    struct bytes entry = bytes_of(NULL, 0);
+    while (entry.size == 0 && rest->size > 0) {
+        entry = acl_next_entry(rest);
+    }
+    return entry;
+}
+
+bool lease_acl_narrows(struct bytes before, struct bytes after)
+{
+    const struct bytes all = bytes_of("*", 1);
+    bool had_all = false, has_all = false, removed = false;
+    before = without_mark(before);
+    after = without_mark(after);
+    for (struct bytes rest = after; rest.size > 0;) {
+        has_all |= bytes_equal(acl_next_entry(&rest), all);
+    }
+    struct bytes kept = next_full_entry(&after);
+    for (struct bytes entry; (entry = next_full_entry(&before)).size > 0;) {
+        had_all |= bytes_equal(entry, all);
+        if (bytes_equal(entry, kept)) {
+            kept = next_full_entry(&after);
+        } else {
+            removed = true;
+        }
+    }
+    return (had_all && !has_all) || (removed && kept.size == 0);
 }
 
 /* Adds the ACL unless it is missing, already there, or beyond the limit. */

@@ -12,6 +12,7 @@
  */
 #include "lockd/core/access.h"
 
+#include "lease/acl_list.h"
 #include "lockd/core/core.h"
 #include "lockd/core/operators.h"
 #include "lockd/core/read_levels.h"
@@ -23,8 +24,9 @@
 #include "paxos/base/pure.h"
 
 enum {
-    ACCESS_MEMOS = 1024,     /* ACL decisions cached until the state changes. */
-    ACCESS_SWEEP_MIN = 1024, /* Principals at which those in use are first counted. */
+    ACCESS_MEMOS = 1024,      /* ACL decisions cached until the state changes. */
+    ACCESS_GROWTH_MAX = 1024, /* Bytes by which a revocation may lengthen a list. */
+    ACCESS_SWEEP_MIN = 1024,  /* Principals at which those in use are first counted. */
 };
 
 /* A cached decision: whether an ACL lists a principal. */
@@ -187,6 +189,25 @@ enum lease_rc access_acl(const struct service *s, uint32_t principal, struct byt
 bool access_lock(const struct service *s, uint32_t principal, struct bytes path)
 {
     return access_read(s, principal, path) == LEASE_OK;
+}
+
+/* ---------------------------------------------------------------- revocations */
+
+bool access_may_revoke(const struct service *s, struct bytes principal,
+                       const struct service_request *write)
+{
+    struct bytes path, content;
+    struct lease_stat stat;
+    /* Without the right to write, the kind of refusal would tell a client about the content. */
+    if (write->op != OP_NODE_PUT || !name_path(s, write->name, /* prefix= */ false, &path) ||
+        !lease_is_at_or_below(path, bytes_of("acl", 3)) ||
+        lease_get(s->state, path, &stat, &content) != LEASE_OK || stat.kind != LEASE_FILE ||
+        lease_check_right(s->state, path, principal, LEASE_WRITE) != LEASE_OK) {
+        return false;
+    }
+    return write->content.size <= content.size ||
+           (write->content.size <= content.size + ACCESS_GROWTH_MAX &&
+            lease_acl_narrows(content, write->content));
 }
 
 /* --------------------------------------------------------- cached decisions */

@@ -40,4 +40,9 @@ bool access_lock(const struct service *s, uint32_t principal, struct bytes path)
 void access_init(struct service *s);
 void access_free(struct service *s);
 
+/* Whether a write, alone or in a transaction, may be a revocation, which no shortage forbids.  It
+ * must replace a file in acl/, and may lengthen that file only a little, by dropping an entry. */
+bool access_may_revoke(const struct service *s, struct bytes principal,
+                       const struct service_request *write);
+
 #endif

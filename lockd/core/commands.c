@@ -20,6 +20,7 @@
 #include "lockd/core/commands.h"
 
 #include "lease/znode/operator.h"
+#include "lockd/core/access.h"
 #include "lockd/core/backlog.h"
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/core.h"
@@ -99,14 +100,17 @@ static bool is_elsewhere(const struct service *s, const struct service_request *
     return !group_serves(s, path);
 }
 
-/* Which shortages forbid the request?  None forbids one that frees space, or that clients need
- * to keep their sessions, locks and open nodes. */
+/* Which shortages forbid the request?  None forbids one that frees space or takes a right away, or
+ * that clients need to keep their sessions, locks and open nodes. */
 static unsigned forbidden_by(const struct service *s, const struct service_request *request,
                              struct bytes path)
 {
     const bool creates = request->op == OP_NODE_OPEN ? request->kind != 0 : request->create;
+    if (access_may_revoke(s, request->principal, request)) {
+        return 0;
+    }
     if (operation_is(request->op, OP_GROWS) || request->replace ||
-        (request->op == OP_NODE_TXN && txn_grows(request)) ||
+        (request->op == OP_NODE_TXN && txn_grows(s, request)) ||
         (creates && operation_is(request->op, OP_MAY_GROW) && is_missing(s, path))) {
         return is_elsewhere(s, request, path) ? 0 : PAXOS_DISK_LOW | PAXOS_MEMORY_LOW;
     }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "lockd/core/txn.h"
 
+#include "lockd/core/access.h"
 #include "lockd/core/commands.h"
 #include "lockd/core/core.h"
 #include "lockd/core/exceeded.h"
@@ -100,12 +101,13 @@ bool needs_newer_members(const struct service *s, const struct service_request *
              (request->op == OP_NODE_PUT || request->content.size > 0)));
 }
 
-bool txn_grows(const struct service_request *request)
+bool txn_grows(const struct service *s, const struct service_request *request)
 {
     const struct service_txn *txn = request->txn;
     for (uint32_t i = 0; i < txn->then_count + txn->otherwise_count; i++) {
         const struct service_request *operation = operation_at(txn, i);
-        if (operation_is(operation->op, OP_GROWS) ||
+        if ((operation_is(operation->op, OP_GROWS) &&
+             !access_may_revoke(s, request->principal, operation)) ||
             (operation->op == OP_NODE_GET && request->session != 0)) {
             return true;
         }

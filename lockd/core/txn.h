@@ -23,8 +23,8 @@ enum service_outcome txn_encode(struct service *s, const struct service_request 
                                 struct bytes *ret_body, struct bytes *ret_name);
 
 /* Returns whether a transaction may need additional storage.  A GET within a session counts,
- * because its result is stored until the client acknowledges it. */
-bool txn_grows(const struct service_request *request);
+ * because its result is stored until the client acknowledges it.  A revocation doesn't. */
+bool txn_grows(const struct service *s, const struct service_request *request);
 
 /* Estimates how many KiB of content a transaction returns, assuming that its files don't change
  * before it is applied.  A retry's stored results count, too.  This is a cost of the command: each

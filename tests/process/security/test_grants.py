@@ -3,6 +3,7 @@
 
 import contextlib
 import json
+import shutil
 import sys
 import threading
 
@@ -11,7 +12,7 @@ from harness.group import Group
 from harness.outcome import fails, ok
 from harness.protection import ADMIN
 from harness.rpc import RpcError
-from harness.tap import case, main
+from harness.tap import Skip, case, main, wait_for
 
 USAGE, CONFLICT, NO_NODE, DENIED = 64, 65, 66, 77
 CLOSE = ("acl", "set", "-r", "--read", "admins", "--write", "admins", "--change", "admins", "/")
@@ -289,6 +290,43 @@ def _():
                           endpoints=cell.followers()[0].client)
         assert "2 changed" in ok(done) and b"keep their write and change list" in done.stderr
         assert "write   others" in ok(cell.lockctl("acl", "get", "here"))
+
+
+def fill(cell):
+    """Restarts the cell with far less free space than its reserve."""
+    reserve_mib = 1 << 20
+    if shutil.disk_usage(cell.folder).free >= reserve_mib << 19:
+        raise Skip("the disk has more free space than half of the largest reserve")
+    for replica in cell.replicas:
+        replica.kill()
+        replica.write_config(disk_reserve_mib=reserve_mib)
+        replica.start()
+    wait_for("the status low_space", lambda: cell.master().status()["low_space"])
+
+
+@case("a group that is too full for a session takes rights away in all cells, but grants none")
+def _():
+    with Group("east", "west", **FIRM) as group:
+        group.form()
+        root = group.root
+        ok(root.admin(*CLOSE))
+        acl(root, "grant", "shop", "ann", "bob", "eve")
+        ok(root.admin("put", "shop/file", "x"))
+        ok(root.admin("put", "acl/team", "ann\nbob\n"))
+        ok(root.admin("credential", "create", "web"))
+        for cell in group.cells.values():
+            fill(cell)
+        assert acl(root, "revoke", "shop", "bob")["write"]["grantees"] == ["ann", "eve"]
+        ok(root.admin("put", "acl/team", "ann\n# bob has left\n"))
+        assert acl(root, "set", "-r", "--write", "admins", "shop")["changed"] == 2
+        ok(root.admin("credential", "revoke", "web"))
+        done = root.admin("acl", "grant", "shop", "carol")
+        assert done.returncode != 0 and b"nearly full" in done.stderr, done
+        for cell in group.cells.values():
+            with cell.client(ADMIN) as client:
+                shop, team = (client.read("node.get", name=f"/ls/local/acl/{name}")["content"]
+                              for name in ("shop:read", "team"))
+                assert "bob" not in shop and "left" in team, (shop, team)
 
 
 main()

@@ -262,6 +262,46 @@ static void a_full_cell_imports_no_znodes_but_can_abort(void **state)
     cell_free(cell);
 }
 
+static void a_full_cell_accepts_revocations_but_no_grants(void **state)
+{
+    (void)state;
+    static char padded[2048] = "ann\n#";
+    static const struct {
+        const char *principal, *name, *before, *after;
+        bool accepted;
+    } rows[] = {
+        {"alice", "/ls/test/acl/team", "ann\nbob\n", "ann\n", true},
+        {"alice", "/ls/test/acl/team", "ann\nbob\n", "", true},
+        {"alice", "/ls/test/acl/team", "ann\nbob\n", "ann\neve\n", true},
+        {"alice", "/ls/test/acl/team", "ann\nbob\n", "bob\n# ann has left\n", true},
+        {"alice", "/ls/test/acl/team", "*", "ann\nbob\n", true},
+        {"alice", "/ls/test/acl/team", "*", "*\nbob\n", false},
+        {"alice", "/ls/test/acl/team", "ann\n", "ann\nbob\n", false},
+        {"alice", "/ls/test/acl/team", "ann\n", "ann # stays\n", false},
+        {"alice", "/ls/test/acl/team", "ann\nbob\n", "ann\ncarol\n", false},
+        {"alice", "/ls/test/acl/team", "ann\nbob\n", padded, false},
+        {"bob", "/ls/test/acl/team", "ann\nbob\n", "bob\n", false},
+        {"alice", "/ls/test/acl/new", NULL, "", false},
+        {LEASE_ROOT, "/ls/test/aclx", "ann\nbob\n", "ann\n", false},
+    };
+    memset(padded + strlen(padded), '-', 2000);
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        struct cell *cell = start(1, "operators");
+        if (rows[i].before != NULL) {
+            put(cell, rows[i].name, rows[i].before);
+        }
+        service_set_shortages(cell->replica[0].s, PAXOS_DISK_LOW | PAXOS_DISK_CRITICAL |
+                                                      PAXOS_MEMORY_LOW | PAXOS_MEMORY_CRITICAL);
+        settle(cell);
+        struct service_request request = by(rows[i].principal, OP_NODE_PUT, rows[i].name);
+        request.content = text(rows[i].after);
+        if (run(cell, 0, &request) != (rows[i].accepted ? SERVICE_DONE : SERVICE_LOW_SPACE)) {
+            fail_msg("row %zu", i);
+        }
+        cell_free(cell);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -272,6 +312,7 @@ int main(void)
         cmocka_unit_test(an_operator_is_not_root),
         cmocka_unit_test(only_operators_see_quotas),
         cmocka_unit_test(a_full_cell_imports_no_znodes_but_can_abort),
+        cmocka_unit_test(a_full_cell_accepts_revocations_but_no_grants),
         cmocka_unit_test(a_follower_that_lags_redirects_a_new_operator),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,7 +14,8 @@
  * listing shows no new node.  An interrupted run can still be repeated, because it has closed
  * only finished directories.
  *
- * The writes belong to a session, so a fail-over doesn't interrupt them.
+ * The writes belong to a session, so a fail-over doesn't interrupt them.  If the cell is too full
+ * for another session, they go without one, because they may take rights away.
  */
 #include "tools/lockctl/commands/acl/acl_tree.h"
 
@@ -368,6 +369,7 @@ static void begin(struct acl_run *r, const char *name)
     if (rc == LOCKD_OK) {
         rc = opening_result(
             lockd_session_open(ctl->client, /* options= */ NULL, timeout_ms, &r->session));
+        rc = rc == LOCKD_E_OVERLOADED ? LOCKD_OK : rc;
     }
     if (rc == LOCKD_OK) {
         add_task(r, batch_join(name, ""), &root, /* flags_above= */ 0, /* parent= */ NULL);

@@ -199,7 +199,11 @@ enum exit_code grant_lists_write(struct lockctl *ctl, struct grant_list *lists, 
         }
     }
     struct lockd_answer *answer = NULL;
-    const enum lockd_rc rc = txn.then_count > 0 ? once_commit(ctl, &txn, &answer) : LOCKD_OK;
+    enum lockd_rc rc = txn.then_count > 0 ? once_commit(ctl, &txn, &answer) : LOCKD_OK;
+    if (rc == LOCKD_E_OVERLOADED && ctl->session == NULL) {
+        /* A cell that is too full for another session still accepts a revocation. */
+        rc = lockd_commit(ctl->client, /* session= */ NULL, &txn, (int)ctl->timeout_ms, &answer);
+    }
     *ret_outdated = rc == LOCKD_E_CONFLICT || rc == LOCKD_E_EXISTS;
     const enum exit_code code = rc == LOCKD_OK  ? EXIT_DONE
                                 : *ret_outdated ? EXIT_AGAIN
