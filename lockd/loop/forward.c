@@ -20,13 +20,16 @@ void loop_update_master(struct loop *l, uint64_t now_ms)
     const bool changed = forward_view_update(&master->view, &status, l->config->replica,
                                              l->config->master_lease_ms, l->stopping, now_ms);
     const struct address *address = peers_route(l->peers, master->view.master, &tls);
-    if (!changed && tls == master->tls && status.members->number == master->members.number &&
+    const bool tls_only = peers_need_tls(l->peers);
+    if (!changed && tls == master->tls && tls_only == master->tls_only &&
+        status.members->number == master->members.number &&
         status.members->count == master->members.count && address->size == master->address.size &&
         memcmp(&address->storage, &master->address.storage, address->size) == 0) {
         return;
     }
     master->members = *status.members;
     master->address = *address;
+    master->tls_only = tls_only;
     master->tls = tls; /* The workers' references keep a new context from getting this address. */
     clients_set_master(l->clients, master);
 }

@@ -356,6 +356,10 @@ void loop_watch_certificates(struct loop *l)
             clients_revoke(l->clients, i, tls_context_share(tls_source_context(certificates)));
         }
     }
+    if (l->files->peers != NULL) {
+        clients_revoke(l->clients, CONN_PORT_PEERS,
+                       tls_context_share(tls_source_context(l->files->peers)));
+    }
     remember(l->files->peers);
     remember(l->files->other_cells);
     remember(l->files->http);

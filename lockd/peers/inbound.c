@@ -508,9 +508,11 @@ void inbounds_demand_tls(struct inbounds *all)
 void inbounds_revoke(struct inbounds *all, const struct tls_context *context)
 {
     LIST_FOR_EACH(in, &all->list, struct inbound, at) {
-        if (in->tls != NULL && in->step == NULL && tls_stream_state(in->tls) == TLS_READY &&
-            tls_stream_is_revoked(in->tls, context)) {
-            end_inbound(in, TRACE_WARN, "its certificate was revoked");
+        const bool is_ready =
+            in->tls != NULL && in->step == NULL && tls_stream_state(in->tls) == TLS_READY;
+        const char *refusal = is_ready ? tls_stream_judge(in->tls, context).refusal : NULL;
+        if (refusal != NULL) {
+            end_inbound(in, TRACE_WARN, refusal);
             free_inbound(in);
         }
     }

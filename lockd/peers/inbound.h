@@ -49,7 +49,7 @@ struct inbounds *inbounds_new(struct ev_loop *loop, const struct inbound_handler
                               const char *cell, bool tls_only);
 void inbounds_free(struct inbounds *all); /* Takes NULL. */
 
-/* Ends the connections whose certificates the lists of `context` revoke. */
+/* Ends the connections whose certificates `context` refuses. */
 void inbounds_revoke(struct inbounds *all, const struct tls_context *context);
 
 /* Refuses replicas without TLS from now on. */

@@ -252,6 +252,11 @@ void peers_demand_tls(struct peers *all)
     inbounds_demand_tls(all->inbounds);
 }
 
+bool peers_need_tls(const struct peers *all)
+{
+    return all->config.tls_only;
+}
+
 void peers_revoke(struct peers *all, const struct tls_context *context)
 {
     inbounds_revoke(all->inbounds, context);

@@ -98,8 +98,9 @@ bool peers_have_old_build(const struct peers *all, bool if_unknown);
  * it?  peers_demand_tls() ends that. */
 bool peers_all_use_tls(const struct peers *all);
 void peers_demand_tls(struct peers *all);
+bool peers_need_tls(const struct peers *all); /* Whether TLS is demanded. */
 
-/* Closes the connections with replicas whose certificates the lists of `context` revoke. */
+/* Closes the connections with replicas whose certificates `context` refuses. */
 void peers_revoke(struct peers *all, const struct tls_context *context);
 
 /* Lists the members that are not connected with TLS yet.  False: all must use it. */

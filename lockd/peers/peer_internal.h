@@ -79,7 +79,7 @@ void peer_link_dial(struct peer *p);
 /* Replaces a plain connection to a peer that uses TLS now. */
 void peer_link_upgrade(struct peer *p);
 
-/* Ends the connection if the lists of `context` revoke the peer's certificate. */
+/* Ends the connection if `context` refuses the peer's certificate. */
 void peer_link_revoke(struct peer *p, const struct tls_context *context);
 
 /* For the resolver.  `context` is the struct peers, `ticket` the id of the peer. */

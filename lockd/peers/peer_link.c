@@ -298,9 +298,10 @@ void peer_link_upgrade(struct peer *p)
 
 void peer_link_revoke(struct peer *p, const struct tls_context *context)
 {
-    if (p->state == PEER_CONNECTED && p->tls != NULL &&
-        tls_stream_is_revoked(p->tls, context)) {
-        end_connection(p, "its certificate was revoked", /* text= */ NULL, /* got= */ 0);
+    const bool is_ready = p->state == PEER_CONNECTED && p->tls != NULL;
+    const char *refusal = is_ready ? tls_stream_judge(p->tls, context).refusal : NULL;
+    if (refusal != NULL) {
+        end_connection(p, refusal, /* text= */ NULL, /* got= */ 0);
     }
 }
 

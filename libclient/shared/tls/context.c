@@ -22,20 +22,13 @@ static bool is_spared(const struct tls_context *c, STACK_OF(X509) * chain)
            tls_is_same_ca(sk_X509_value(chain, 1), sk_X509_value(c->chain, 1));
 }
 
-int tls_find_objection(const struct tls_stream *stream, STACK_OF(X509) * chain)
+int tls_find_objection(const struct tls_context *c, X509 *certificate, STACK_OF(X509) * chain)
 {
-    const struct tls_context *c = stream->context;
-    X509 *certificate = sk_X509_value(chain, 0);
     if (tls_lists_revoke(c->lists, certificate, chain)) {
         return X509_V_ERR_CERT_REVOKED;
     }
-    if (!tls_lists_cover(c->lists, chain) && !is_spared(c, chain)) {
-        return X509_V_ERR_UNABLE_TO_GET_CRL;
-    }
-    return stream->uri == NULL ||
-                   tls_certificate_has_uri(certificate, stream->uri, /* exact= */ true)
-               ? X509_V_OK
-               : X509_V_ERR_HOSTNAME_MISMATCH;
+    return tls_lists_cover(c->lists, chain) || is_spared(c, chain) ? X509_V_OK
+                                                                   : X509_V_ERR_UNABLE_TO_GET_CRL;
 }
 
 /* Decides for both sides of a connection whether to accept the other side's certificate.
@@ -46,7 +39,13 @@ static int on_verified(int good, X509_STORE_CTX *store)
     struct tls_stream *stream = SSL_get_app_data(ssl);
     if (good && X509_STORE_CTX_get_error_depth(store) == 0) {
         (void)ERR_set_mark(); /* A failed signature check leaves an error. */
-        const int objection = tls_find_objection(stream, X509_STORE_CTX_get0_chain(store));
+        X509 *certificate = X509_STORE_CTX_get0_cert(store);
+        int objection =
+            tls_find_objection(stream->context, certificate, X509_STORE_CTX_get0_chain(store));
+        if (objection == X509_V_OK && stream->uri != NULL &&
+            !tls_certificate_has_uri(certificate, stream->uri, /* exact= */ true)) {
+            objection = X509_V_ERR_HOSTNAME_MISMATCH;
+        }
         (void)ERR_pop_to_mark();
         X509_STORE_CTX_set_error(store, objection);
         good = objection == X509_V_OK;

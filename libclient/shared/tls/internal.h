@@ -11,6 +11,7 @@
  *     memory.c   what a source keeps across a restart
  *     stream.c   one connection
  *     tickets.c  resumed sessions
+ *     verdict.c  judges a certificate outside a handshake
  *     vouched.c  a certificate that another server has seen
  *     groups.c   the order of groups for key exchange
  *     names.c    the names in certificates
@@ -137,8 +138,9 @@ struct tls_loading {
     STACK_OF(X509_CRL) * earlier; /* Lists that were in use; may be NULL. */
 };
 
-/* Returns the error with which to refuse a chain that OpenSSL has accepted, or X509_V_OK. */
-int tls_find_objection(const struct tls_stream *stream, STACK_OF(X509) * chain);
+/* Returns the error with which the lists refuse a certificate that OpenSSL has accepted, or
+ * X509_V_OK.  `chain` has its CAs from index 1. */
+int tls_find_objection(const struct tls_context *c, X509 *certificate, STACK_OF(X509) * chain);
 
 struct tls_context *tls_context_load(const struct tls_files *files,
                                      const struct tls_loading *how,
@@ -209,6 +211,12 @@ X509 *tls_peer_certificate(const struct tls_stream *stream);
  * an incomplete record (CVE-2024-4741). */
 bool tls_may_free_buffers(unsigned long version);
 
+/* verdict.c: verifies the other side's certificate as a handshake at the time `now_s` would, except
+ * for its names.  `sent` has the certificates that came with it.  Returns X509_V_OK and the
+ * verified chain, which the caller frees, or an error and NULL. */
+int tls_verify(const struct tls_context *c, X509 *certificate, STACK_OF(X509) * sent,
+               bool is_client, int64_t now_s, STACK_OF(X509) * *ret_chain);
+
 /* groups.c: sorts the allowed key exchange groups by speed.  Returns false if out of memory. */
 bool tls_prefer_fast_groups(SSL_CTX *context);
 
@@ -219,6 +227,9 @@ bool tls_certificate_has_uri(X509 *certificate, const char *uri, bool exact);
 bool tls_certificate_has_host(X509 *certificate, const char *host);
 bool tls_certificate_name(X509 *certificate, size_t at, char ret_name[TLS_NAME_MAX]);
 const char *tls_certificate_names(X509 *certificate, char ret_names[TLS_NAMES_MAX]);
+
+/* why.c: returns a constant that explains an error of tls_verify(). */
+const char *tls_refusal_text(int error);
 
 /* why.c: records in the stream why the certificate that OpenSSL is checking is refused. */
 void tls_explain_certificate(struct tls_stream *stream, X509_STORE_CTX *store);

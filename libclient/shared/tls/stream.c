@@ -352,14 +352,6 @@ void tls_stream_subject(const struct tls_stream *stream, char *ret_subject, size
     forget_errors();
 }
 
-bool tls_stream_is_revoked(const struct tls_stream *stream, const struct tls_context *context)
-{
-    const bool revoked = tls_lists_revoke(
-        context->lists, tls_peer_certificate(stream), tls_verified_chain(stream));
-    forget_errors();
-    return revoked;
-}
-
 const char *tls_stream_names(const struct tls_stream *stream, char ret_names[TLS_NAMES_MAX])
 {
     return tls_certificate_names(tls_peer_certificate(stream), ret_names);

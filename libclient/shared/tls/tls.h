@@ -245,9 +245,18 @@ bool tls_stream_name(const struct tls_stream *stream, size_t at, char ret_name[T
  * "" if there is no certificate, or if `size` bytes are too few. */
 void tls_stream_subject(const struct tls_stream *stream, char *ret_subject, size_t size);
 
-/* For a stream that is READY or ENDED: whether the revocation lists of `context` name the other
- * side's certificate, or one of its intermediate CAs. */
-bool tls_stream_is_revoked(const struct tls_stream *stream, const struct tls_context *context);
+struct tls_verdict {
+    const char *refusal; /* A constant that gives the reason; NULL: the certificate is accepted. */
+    int64_t until_s;     /* The Unix time at which its chain expires; INT64_MAX: it has none. */
+};
+
+/* For a stream that is READY or ENDED: judges the other side's certificate as a new handshake with
+ * `context` would.  This checks signatures only if the chain has expired or lost a trusted CA.
+ *
+ * For a replica whose own certificate has expired, its peers' certificates age no further.  So
+ * replicas whose certificates expire together keep their quorum until they are renewed. */
+struct tls_verdict tls_stream_judge(const struct tls_stream *stream,
+                                    const struct tls_context *context);
 
 /* Lists the names in the other side's certificate, for messages. */
 const char *tls_stream_names(const struct tls_stream *stream, char ret_names[TLS_NAMES_MAX]);
@@ -257,8 +266,8 @@ const char *tls_stream_names(const struct tls_stream *stream, char ret_names[TLS
 bool tls_stream_export(const struct tls_stream *stream, uint8_t **ret_bytes, size_t *ret_size);
 
 /* Judges a client's certificate that another server has exported, as an accepting stream of
- * `context` would.  The result is READY or FAILED, and carries no bytes: it only tells the reason,
- * the names, and whether a later list revokes the certificate.  NULL: out of memory. */
+ * `context` would.  The result is READY or FAILED, and carries no bytes: it only tells the reason
+ * and the names, and can be judged again.  NULL: out of memory. */
 struct tls_stream *tls_stream_vouched(struct tls_context *context, const uint8_t *bytes,
                                       size_t size);
 

@@ -10,7 +10,7 @@
 #include <openssl/err.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
+#include <time.h>
 
 static bool append_der(X509 *certificate, uint8_t **bytes, size_t *size)
 {
@@ -61,31 +61,6 @@ static STACK_OF(X509) * parse(const uint8_t *bytes, size_t size)
     return sent;
 }
 
-/* Sets up `store` as libssl does for a client's certificate. */
-static bool prepare(X509_STORE_CTX *store, SSL_CTX *ssl, STACK_OF(X509) * sent)
-{
-    X509 *certificate = sk_X509_value(sent, 0);
-    if (X509_STORE_CTX_init(store, SSL_CTX_get_cert_store(ssl), certificate, sent) != 1) {
-        return false;
-    }
-    X509_VERIFY_PARAM *parameters = X509_STORE_CTX_get0_param(store);
-    X509_VERIFY_PARAM_set_auth_level(parameters, SSL_CTX_get_security_level(ssl));
-    return X509_STORE_CTX_set_default(store, "ssl_client") == 1 &&
-           X509_VERIFY_PARAM_set1(parameters, SSL_CTX_get0_param(ssl)) == 1;
-}
-
-static void judge(struct tls_stream *s, X509_STORE_CTX *store)
-{
-    if (X509_verify_cert(store) == 1) {
-        X509_STORE_CTX_set_error(store, tls_find_objection(s, X509_STORE_CTX_get0_chain(store)));
-        if (X509_STORE_CTX_get_error(store) == X509_V_OK) {
-            s->vouched = X509_STORE_CTX_get1_chain(store);
-            return;
-        }
-    }
-    tls_explain_certificate(s, store);
-}
-
 struct tls_stream *tls_stream_vouched(struct tls_context *context, const uint8_t *bytes,
                                       size_t size)
 {
@@ -94,20 +69,17 @@ struct tls_stream *tls_stream_vouched(struct tls_context *context, const uint8_t
         return NULL;
     }
     s->context = tls_context_share(context);
-    s->fault = TLS_FAULT_CERTIFICATE;
-    snprintf(s->why, sizeof s->why, "its certificate can't be read");
     STACK_OF(X509) *sent = parse(bytes, size);
-    X509_STORE_CTX *store = X509_STORE_CTX_new();
-    if (sk_X509_num(sent) > 0 && store != NULL && prepare(store, context->ssl, sent)) {
-        judge(s, store);
+    const char *why = "its certificate can't be read";
+    if (sk_X509_num(sent) > 0) {
+        const int error = tls_verify(context, sk_X509_value(sent, 0), sent, /* is_client= */ true,
+                                     time(NULL), &s->vouched);
+        why = error == X509_V_OK ? "" : tls_refusal_text(error);
     }
-    X509_STORE_CTX_free(store);
     sk_X509_pop_free(sent, X509_free);
     ERR_clear_error();
     s->state = s->vouched != NULL ? TLS_READY : TLS_FAILED;
-    if (s->state == TLS_READY) {
-        s->fault = TLS_FAULT_NONE;
-        s->why[0] = '\0';
-    }
+    s->fault = s->vouched != NULL ? TLS_FAULT_NONE : TLS_FAULT_CERTIFICATE;
+    snprintf(s->why, sizeof s->why, "%s", why);
     return s;
 }

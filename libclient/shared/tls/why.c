@@ -82,6 +82,12 @@ static const struct reason *find_reason(const struct reason *table, size_t count
     return NULL;
 }
 
+const char *tls_refusal_text(int error)
+{
+    const struct reason *known = FIND(refused, error);
+    return known != NULL ? known->text : X509_verify_cert_error_string(error);
+}
+
 void tls_explain_certificate(struct tls_stream *s, X509_STORE_CTX *store)
 {
     const int result = X509_STORE_CTX_get_error(store);

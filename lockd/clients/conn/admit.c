@@ -104,6 +104,9 @@ static void admit(struct conn *c, uint64_t now_ms, const struct origin *origin)
     if (origin->tls && !check_certificate(c, now_ms, origin, &client.who)) {
         return;
     }
+    if (!conn_judge(c)) { /* Notes when the client's certificate expires. */
+        return;
+    }
     c->stranger =
         c->principal[0] == '\0' && client.who.principal[0] == '\0' && client.who.replica[0] == '\0';
     memcpy(client.address, origin->address, sizeof client.address);
@@ -142,16 +145,4 @@ void conn_mark_identified(struct conn *c)
         f->identified = true;
         send_control(c, CONTROL_IDENTIFIED "\n");
     }
-}
-
-const struct tls_stream *conn_certificate(const struct conn *c, uint32_t port)
-{
-    const bool is_admitted = c->forward != NULL && c->forward->rule.is_link;
-    if (c->state == CONN_SHAKING || (is_admitted && c->state == CONN_LINGERING)) {
-        return NULL;
-    }
-    if (is_admitted && port == c->port) {
-        return c->forward->vouched;
-    }
-    return port == (is_admitted ? CONN_PORT_PEERS : c->port) ? c->tls : NULL;
 }

@@ -128,6 +128,7 @@ void conn_kill(struct conn *c, const char *reason)
     conn_drop_input(c);
     hash_table_remove(&all->table, &c->by_number, hash64(&c->number, sizeof c->number));
     list_unlink(&c->open_at);
+    list_remove(&c->unjudged_at);
     list_push_back(&all->dead, &c->dirty_at);
     if (conn_is_link(c)) {
         atomic_fetch_sub(&all->links, 1);
@@ -188,7 +189,9 @@ static void on_sweep(struct ev_loop *loop, ev_timer *timer, int events)
     (void)events;
     struct conns *all = timer->data;
     const uint64_t now_ms = clock_boottime_ms();
+    const int64_t wall_s = (int64_t)(clock_wall_ms() / 1000);
     LIST_FOR_EACH(c, &all->open, struct conn, open_at) {
+        conn_recheck(c, wall_s);
         const char *reason = reason_to_close(c, now_ms);
         if (reason != NULL) {
             conn_kill(c, reason);
@@ -241,6 +244,7 @@ struct conns *conns_new(struct ev_loop *loop, const struct config *config, uint3
     list_init(&all->without_request);
     list_init(&all->shaking);
     list_init(&all->awaited);
+    list_init(&all->unjudged);
     list_init(&all->forward_due);
     list_init(&all->forward_steady);
     all->tags = tags_new();
@@ -413,6 +417,8 @@ struct conn *conn_new(struct conns *all, uint64_t number, int fd)
     c->fd = fd;
     c->state = CONN_OPEN;
     c->active_ms = clock_boottime_ms();
+    c->admitted_until_s = INT64_MAX;
+    list_init(&c->unjudged_at);
     detect_dead_client(fd);
     limit_send_buffer(fd);
     ev_io_init(&c->reader, conn_on_readable, fd, EV_READ);
@@ -486,6 +492,7 @@ static bool has_resumed_enough(const struct conns *all)
 bool conns_resume(struct conns *all)
 {
     all->requests = false;
+    conns_judge(all);
     conns_shake_hands(all);
     conns_forward(all);
     /* At least one continues in each turn, even if connections with little input have used it

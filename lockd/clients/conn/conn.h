@@ -217,9 +217,9 @@ void conns_extend_deadline(struct conns *all, uint64_t client, uint64_t tag);
 /* Closes the connection of a client.  `reason` is a constant. */
 void conns_close(struct conns *all, uint64_t client, const char *reason);
 
-/* Closes the connections to a port whose certificates `context` revokes, now and later.  It also
- * judges the certificates of clients that are forwarded to that port, so each port with TLS needs
- * one before a link arrives.  Takes ownership of the reference. */
+/* Closes the connections to a port whose certificates `context` refuses, now and later; many take
+ * several turns.  It also judges the certificates of clients that are forwarded to that port, so
+ * each port with TLS needs one before a link arrives.  Takes ownership of the reference. */
 void conns_revoke(struct conns *all, uint32_t port, struct tls_context *context);
 
 /* Where connections are forwarded to. */
@@ -228,12 +228,13 @@ struct conns_master {
     struct paxos_members members;
     struct address address;  /* The peer port of view.master. */
     struct tls_context *tls; /* For links; NULL: they are plain. */
+    bool tls_only;           /* The peer port refuses plain links. */
 };
 
 /* Call it after each change.  Takes ownership of the reference `tls`. */
 void conns_set_master(struct conns *all, const struct conns_master *master);
 
-/* When conns_resume() must be called for the sake of forwarded connections. */
+/* When conns_resume() must be called, to forward connections or to judge them again. */
 uint64_t conns_wake_ms(const struct conns *all);
 
 /* The links that this replica has open.  Any thread may call it. */

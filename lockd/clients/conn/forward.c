@@ -287,6 +287,9 @@ void conns_forward(struct conns *all)
 
 uint64_t conns_wake_ms(const struct conns *all)
 {
+    if (!list_empty(&all->unjudged)) {
+        return 0;
+    }
     return list_empty(&all->forward_due) ? UINT64_MAX : all->forward_wake_ms;
 }
 

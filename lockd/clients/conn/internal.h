@@ -86,6 +86,7 @@ struct conn {
     struct list held_at;       /* In conns.held: isn't read for now. */
     struct list no_request_at; /* In conns.without_request. */
     struct list shaking_at;    /* In conns.shaking or conns.awaited. */
+    struct list unjudged_at;   /* In conns.unjudged, or empty; list_remove() is right for it. */
     ev_io reader;
     ev_io writer; /* Active only while the socket accepts no more. */
     int fd;
@@ -96,6 +97,7 @@ struct conn {
     struct tls_context *tls_context; /* With TLS: for the stream, before there is one. */
     struct tls_stream *tls;          /* NULL: plain, or the handshake has not begun. */
     struct handshake_step *step;        /* Not NULL: only another thread may use `tls`. */
+    int64_t admitted_until_s;        /* The Unix time at which a certificate expires. */
     size_t sealed;                   /* Unsent bytes of the stream's output. */
     bool dirty, held, no_request; /* Whether it is in these lists. */
     bool queued, awaited;         /* The same for conns.shaking and conns.awaited. */
@@ -146,6 +148,7 @@ struct conns {
      * oldest first. */
     struct list shaking, awaited;
     uint32_t awaited_count;
+    struct list unjudged;  /* Connections that recheck.c must judge again. */
     struct recent refused; /* Failed handshakes. */
     struct tls_context *revoking[CONN_PORTS_MAX]; /* See conns_revoke(); or NULL. */
     struct handshake_thread *handshake_thread; /* NULL, like `content`. */
@@ -405,8 +408,19 @@ void conn_relay_end_of_input(struct conn *c); /* Of a client that has a partner.
 void conn_take_origin(struct conn *c, uint64_t now_ms, struct wire_text line);
 void conn_mark_identified(struct conn *c); /* The client has a principal now. */
 
-/* The connection's certificate that the lists of `port` may revoke; NULL: none.  A link has two:
- * its replica's for CONN_PORT_PEERS, and at the master also its client's. */
+/* recheck.c */
+
+/* The connection's certificate that the files of `port` judge; NULL: none.  A forwarded connection
+ * has two: the follower's and the client's. */
 const struct tls_stream *conn_certificate(const struct conn *c, uint32_t port);
+
+/* Closes the connection, and returns false, unless a new one like it would be admitted. */
+bool conn_judge(struct conn *c);
+
+/* Queues the connection for conns_judge() if it may have lost its admission without a reload. */
+void conn_recheck(struct conn *c, int64_t wall_s);
+
+/* Judges the queued connections, for a limited time. */
+void conns_judge(struct conns *all);
 
 #endif

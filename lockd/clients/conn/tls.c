@@ -161,36 +161,17 @@ static void log_failure(const struct conn *c, uint64_t now_ms, const char *reaso
                 trace_text("principal", c->principal), trace_text("reason", reason));
 }
 
-static bool is_revoked(const struct conn *c)
-{
-    const struct tls_context *context = c->all->revoking[c->port];
-    return context != NULL && tls_stream_is_revoked(c->tls, context);
-}
-
-void conns_revoke(struct conns *all, uint32_t port, struct tls_context *context)
-{
-    tls_context_release(all->revoking[port]);
-    all->revoking[port] = context;
-    LIST_FOR_EACH(c, &all->open, struct conn, open_at) {
-        const struct tls_stream *certificate = conn_certificate(c, port);
-        if (certificate != NULL && tls_stream_is_revoked(certificate, context)) {
-            conn_kill(c, "its certificate has been revoked");
-        }
-    }
-}
-
 /* Finds out who the client is.  False: it is refused. */
 static bool identify(struct conn *c, uint64_t now_ms)
 {
     struct conns *all = c->all;
     char name[TLS_NAME_MAX], error[CERTIFICATES_PROBLEM_MAX];
     struct certified who;
+    if (!conn_judge(c)) { /* The files may have changed since the handshake began. */
+        return false;
+    }
     if (!tls_stream_name(c->tls, 0, name)) {
         return true; /* The port demands no certificate. */
-    }
-    if (is_revoked(c)) { /* The list came after the handshake began. */
-        conn_kill(c, "its certificate has been revoked");
-        return false;
     }
     if (conn_is_link(c)) {
         conn_link_send_origin(c);

@@ -56,9 +56,10 @@ static void use_certificate(struct visit *visit, const struct tls_stream *tls)
                             "instead allow credentials alone, with <code>\"client_cert\": "
                             "\"optional\"</code> in lockd.conf(5).");
         }
-    } else if (tls_stream_is_revoked(tls, tls_source_context(l->files->http))) {
-        refuse_identity(visit, 403, "Your certificate has been revoked",
-                        "Ask an administrator for a new one.");
+    } else if (tls_stream_judge(tls, tls_source_context(l->files->http)).refusal != NULL) {
+        refuse_identity(visit, 403, "Your certificate is no longer valid",
+                        "It has been revoked, has expired, or is from a CA that was dropped. Ask "
+                        "an administrator for a new one.");
     } else if (!certificates_identify(l->config, tls, &who, error)) {
         refuse_identity(visit, 403, "Your certificate names no principal",
                         "An operator can give it one, with <code>identities</code> in "

@@ -16,6 +16,7 @@ import time
 from harness import protection, rpc
 from harness.cell import FIRM, LOCKCTL, LOCKD, Cell, run
 from harness.certificates import Authority
+from harness.forwarding import rest_of, start
 from harness.rpc import Connection, parse_address
 from harness.tap import PATIENCE, case, main, wait_for
 from harness.web import get
@@ -34,10 +35,10 @@ def await_log(replica, text):
     return wait_for(f"{text!r} in the log of {replica}", lambda: text in replica.log(), 20)
 
 
-def reissue(authority, files, hours_old=1, hours_left=1000, extensions=None):
+def reissue(authority, files, hours_old=1, hours_left=1000, extensions=None, now=None):
     """Replaces a certificate with one for the same key, and by default the same names."""
     def date(hours):
-        return time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + hours * 3600))
+        return time.strftime("%Y%m%d%H%M%SZ", time.gmtime((now or time.time()) + hours * 3600))
 
     (authority.folder / "index").write_text("")
     (authority.folder / "ca.cnf").write_text(
@@ -387,6 +388,50 @@ def _():
         assert "needs clientAuth" in " ".join(health(cell))
         authority.replica(replica)
         wait_for("no problem in health", lambda: health(cell) == [], 20)
+
+
+BRIEF_HOURS = 2 * PATIENCE / 3600  # Long enough to connect.
+
+
+@case("a client's connections end when its certificate expires, also on threads and at followers")
+def _():
+    with Authority() as authority, Cell(plain=True, io_threads=2, io_busy_percent=0,
+                                        **FIRM) as cell, contextlib.ExitStack() as stack:
+        authority.protect(cell)
+        master, follower = start(cell)
+        steady = stack.enter_context(master.connect())
+        authority.client("brief")
+        reissue(authority, authority.files("client-brief"), hours_left=BRIEF_HOURS)
+        context = authority.context("client-brief")
+        brief = [stack.enter_context(Connection(replica.client, context=context))
+                 for replica in (master, follower, follower)]
+        brief[-1].call("client.forward")
+        for connection in brief:
+            connection.call("cell.status")
+        for connection in brief:
+            rest_of(connection)
+        assert "its certificate has expired" in master.log()
+        steady.call("node.put", name=FILE, content="x")
+
+
+@case("a replica's connections end when its certificate expires, but a quorum that expires stays")
+def _():
+    with Authority() as authority, Cell(plain=True) as cell:
+        files = [authority.replica(replica) for replica in cell.replicas]
+        now = time.time()
+        for replica, own in zip(cell.replicas, files):
+            replica.write_config(peer_tls=own)
+            reissue(authority, own, hours_left=BRIEF_HOURS * (1.25 if replica.number == 3 else 1.5),
+                    now=now)
+        cell.start()
+        for replica in cell.replicas[:2]:
+            wait_for("replica 3 to be refused", lambda: re.search(
+                "peer.ended replica=3 .*has expired", replica.log()), 20)
+        for replica in cell.replicas[:2]:
+            wait_for("the warning", lambda: "expired" in str(replica.status()["warnings"]), 20)
+        with cell.master(among=cell.replicas[:2]).connect() as connection:
+            connection.call("node.put", name=FILE, content="x")
+        assert not re.search("peer.ended replica=2 .*has expired", cell.replicas[0].log())
 
 
 main()

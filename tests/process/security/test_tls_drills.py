@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """The procedures of docs/operating/tls.md, as written, while clients hold locks."""
 
+import contextlib
 import re
 import shutil
 
 from harness.drill import case, fields, new_drill, protected
+from harness.forwarding import forwarded, rest_of
 from harness.manual import blocks, section
 from harness.outcome import fails, ok
 from harness.tap import PATIENCE, main, wait_for
@@ -164,6 +166,41 @@ def _():
         check_refused(drill, revoked[2], "it was revoked")
         drill.restart_all()
         drill.release(*holders)
+
+
+@case("change the CA without a restart: old connections end, and renewed clients keep their locks")
+def _():
+    with protected() as drill, contextlib.ExitStack() as stack:
+        web = drill.enrol("web")
+        kept = drill.lock(web, "service/kept").granted()
+        master, follower = drill.cell.master(), drill.cell.followers()[0]
+        old = [stack.enter_context(each)
+               for each in (master.connect(), follower.connect(), forwarded(follower))]
+        for connection in old:
+            connection.call("cell.status")
+        drill.follow(TRUST_BOTH)
+        drill.distribute("ca.pem", "crl.pem")
+        drill.follow(REPLACE)
+        drill.enrol("web")
+        drill.use_own_files()
+        for replica in drill.cell.replicas:
+            drill.deliver(replica, *own_files(replica))
+        drill.wait_loaded()
+        for connection in old:
+            connection.call("cell.status")
+        new = stack.enter_context(master.connect())
+        epoch = new.call("cell.status")["epoch"]
+
+        drill.follow(DROP_OLD)
+        drill.distribute("ca.pem", "crl.pem")
+        for connection in old:
+            rest_of(connection)
+        for replica in drill.cell.replicas:  # Either side may close a connection first.
+            wait_for("the peers' old connections to end",
+                     lambda: len(re.findall("peer.(?:ended|disconnected)", replica.log())) >= 4)
+        drill.wait_healthy()
+        assert new.call("cell.status")["epoch"] == epoch
+        drill.release(kept)
 
 
 @case("a CA without a list is named by health; replicas keep the files that let them connect")

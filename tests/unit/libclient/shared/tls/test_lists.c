@@ -7,6 +7,8 @@
 #define IN ""
 #define REVOKED "was revoked"
 #define NO_LIST "has no list"
+#define UNTRUSTED "not from a CA that is trusted"
+#define EXPIRED "has expired"
 
 static const struct arrangement {
     const char *ca, *crl, *client, *verdict;
@@ -96,10 +98,10 @@ static void handshakes_follow_the_lists(void **state)
     }
 }
 
-/* The client connects and resumes before there are lists. */
-static void check_open_connections(const struct arrangement *row, int version)
+/* The client connects and resumes while the server trusts `ca`, and has no lists. */
+static void check_open_connections(const char *ca, const struct arrangement *row, int version)
 {
-    struct tls_context *before = context_of("self", row->ca, /* crl= */ NULL);
+    struct tls_context *before = context_of("self", ca, /* crl= */ NULL);
     struct tls_context *after = context_of("self", row->ca, row->crl);
     struct tls_context *client = context_of(row->client, "self", /* crl= */ NULL);
     struct tls_ticket *ticket = NULL;
@@ -108,7 +110,8 @@ static void check_open_connections(const struct arrangement *row, int version)
         struct tls_stream *stream = meet(before, client, &ticket);
         assert_int_equal(tls_stream_state(stream), TLS_READY);
         assert_int_equal(SSL_session_reused(stream->ssl), resumed);
-        if (tls_stream_is_revoked(stream, after) != (strcmp(row->verdict, REVOKED) == 0)) {
+        const char *refusal = tls_stream_judge(stream, after).refusal;
+        if (!fits(refusal != NULL ? refusal : "", row->verdict)) {
             fail_msg("%s | %s | %s, resumed %d", row->ca, row->crl, row->client, resumed);
         }
         tls_stream_free(stream);
@@ -127,11 +130,54 @@ static void open_and_resumed_connections_follow_them_too(void **state)
     (void)state;
     EACH(row, arrangements)
     {
-        check_open_connections(row, TLS1_3_VERSION);
+        check_open_connections(row->ca, row, TLS1_3_VERSION);
         if (strchr(row->client, ' ') != NULL) { /* The ticket doesn't have the CAs. */
-            check_open_connections(row, TLS1_2_VERSION);
+            check_open_connections(row->ca, row, TLS1_2_VERSION);
         }
     }
+}
+
+static void open_connections_follow_a_change_of_the_cas(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *before;
+        struct arrangement after;
+    } changes[] = {
+        {"root", {"root other", NULL, "ann", IN}},
+        {"root other", {"other", NULL, "eve", IN}},
+        {"root other", {"other", NULL, "ann", UNTRUSTED}},
+        {"root other", {"other", "other:", "bob mid", UNTRUSTED}},
+        {"root", {"root-rekeyed", NULL, "ann", UNTRUSTED}},
+        {"root", {"root-renewed", NULL, "bob mid", IN}},
+        {"root", {"root-renewed", "root:bob mid:bob", "bob mid", REVOKED}},
+        {"root", {"root-expired", NULL, "ann", EXPIRED}},
+        {"root", {"root-crossed other", NULL, "ann", IN}},
+        {"root", {"mid", NULL, "bob mid", IN}},
+        {"root mid", {"root", NULL, "bob", UNTRUSTED}},
+        {"ann amy", {"amy", NULL, "ann", UNTRUSTED}},
+    };
+    EACH(change, changes)
+    {
+        check_open_connections(change->before, &change->after, TLS1_3_VERSION);
+    }
+}
+
+static void a_verdict_lasts_until_the_first_certificate_of_the_chain_expires(void **state)
+{
+    (void)state;
+    struct tls_context *server = context_of("self", "root", /* crl= */ NULL);
+    struct tls_context *client = context_of("bob mid-brief", "self", /* crl= */ NULL);
+    struct tls_ticket *ticket = NULL;
+    for (int resumed = 0; resumed < 2; resumed++) {
+        struct tls_stream *stream = meet(server, client, &ticket);
+        assert_int_equal(tls_stream_judge(stream, server).until_s,
+                         tls_term_of(named("mid-brief")->x509).until_s);
+        tls_stream_free(stream);
+    }
+    tls_ticket_free(ticket);
+    tls_context_release(server);
+    tls_context_release(client);
 }
 
 static void a_wrong_signature_of_a_known_ca_is_an_error(void **state)
@@ -148,6 +194,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(handshakes_follow_the_lists),
         cmocka_unit_test(open_and_resumed_connections_follow_them_too),
+        cmocka_unit_test(open_connections_follow_a_change_of_the_cas),
+        cmocka_unit_test(a_verdict_lasts_until_the_first_certificate_of_the_chain_expires),
         cmocka_unit_test(a_wrong_signature_of_a_known_ca_is_an_error),
     };
     return cmocka_run_group_tests(tests, pki_open, pki_close);
