@@ -3,7 +3,10 @@
 
 from __future__ import annotations
 
+import copy
+import dataclasses
 import math
+import pickle
 from typing import Any, Callable, Iterator
 
 import pytest
@@ -192,3 +195,26 @@ def test_wrong_argument_is_named(client: Any, call: Callable[[Any], Any], kind: 
                                  ) -> None:
     with pytest.raises(kind, match=text):
         call(client)
+
+
+def test_result_of_a_transaction_is_a_plain_value(endpoints: str) -> None:
+    class Local(Put):
+        pass
+
+    buffer = bytearray(b"2")
+    with lockd.connect(endpoints) as cell, cell.lock_all("pickled/a", "pickled/b") as held:
+        first, second = (Put("pickled/file", "1", if_lock=held["pickled/a"]) for _ in range(2))
+        operations = (first, second, Local("pickled/c", "", if_lock=held), Get("pickled/file"))
+        done = cell.txn(*operations, Put("pickled/view", memoryview(buffer)))
+    buffer.clear()  # No view of it is left.
+    for each in (done, pickle.loads(pickle.dumps(done)), copy.copy(done), copy.deepcopy(done),
+                 dataclasses.replace(done)):
+        assert each == done and hash(each) == hash(done)
+        assert each[operations[2]].generation == 1 and each[operations[3]].text == "1"
+    assert (done[first].generation, done[second].generation) == (1, 2)
+    assert list(dataclasses.asdict(done)) == ["succeeded", "results", "revision"]
+
+
+@pytest.mark.parametrize("name", ["Committed", "Create", "Delete", "Get", "If", "Put"])
+def test_pickles_of_0_3_0_find_their_classes(name: str) -> None:
+    assert pickle.loads(f"clockd.writes\n{name}\n.".encode()) is getattr(lockd, name)

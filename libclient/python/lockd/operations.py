@@ -5,14 +5,14 @@ from __future__ import annotations
 
 import contextlib
 import math
-from dataclasses import dataclass, field
+from dataclasses import InitVar, dataclass, fields
 from typing import (TYPE_CHECKING, Any, Callable, ContextManager, Generic, Iterable, Iterator, List,
                     Optional, Sequence, Tuple, TypeVar, Union, cast)
 
 from lockd._native import ffi, lib
 from lockd.core import NUMBER_MAX, Session
 from lockd.errors import Invalid
-from lockd.grant import Guard, deleting, sequencers_of
+from lockd.grant import Guard, Holding, deleting, sequencers_of
 from lockd.names import encode, full_name
 from lockd.values import Content, File, Stat, content_of
 
@@ -118,7 +118,10 @@ class Committed:
     succeeded: bool
     results: Tuple[Result, ...]  # Of the operations that were executed.
     revision: int  # In a group: the revision in one of the transaction's cells.
-    _executed: Tuple[object, ...] = field(default=(), compare=False, repr=False)
+    _executed: InitVar[Tuple[Operation, ...]] = ()  # Not a field, so asdict() leaves it out.
+
+    def __post_init__(self, executed: Tuple[Operation, ...]) -> None:
+        vars(self).update(_executed=tuple(map(_plain, executed)), _ids=tuple(map(id, executed)))
 
     def __bool__(self) -> bool:
         return self.succeeded
@@ -128,12 +131,27 @@ class Committed:
         if not isinstance(operation, OPERATIONS):
             raise TypeError("index the result of txn() with one of its operations, not "
                             f"{type(operation).__name__}; `results` takes a number")
-        # Equal operations, such as a Get before and after a Put, can have different results.
-        found = [place for place, each in enumerate(self._executed) if each is operation]
-        found = found or [place for place, each in enumerate(self._executed) if each == operation]
+        executed, ids = vars(self).get("_executed", ()), vars(self).get("_ids", ())
+        plain = _plain(operation)
+        found = [place for place, each in enumerate(executed) if each is plain or each == plain]
         if not found:
             raise KeyError(f"{operation!r:.200} wasn't executed")
-        return cast(R, self.results[found[0]])
+        # Equal operations, such as a Get before and after a Put, can have different results.
+        same = ([place for place in found if executed[place] is operation]
+                or [place for place in found if id(operation) in ids[place:place + 1]])
+        return cast(R, self.results[(same or found)[0]])
+
+
+def _plain(operation: Operation) -> Operation:
+    """The operation as a value that can be pickled, and that keeps no lock or buffer alive."""
+    if type(operation) in OPERATIONS and not any(
+            isinstance(value, (Holding, memoryview)) for value in vars(operation).values()):
+        return operation
+    kind: Any = next(kind for kind in OPERATIONS if isinstance(operation, kind))
+    values = (getattr(operation, each.name) for each in fields(kind))
+    return cast(Operation, kind(*(
+        " ".join(held.sequencer for held in value._members) if isinstance(value, Holding)
+        else bytes(value) if isinstance(value, memoryview) else value for value in values)))
 
 
 if TYPE_CHECKING:

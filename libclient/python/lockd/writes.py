@@ -18,6 +18,7 @@ from lockd.core import ANSWERED, Deadline, Owned, Steps, make_parents
 from lockd.errors import (Denied, Exists, Invalid, NotAcquired, answer_error, error_of,
                           is_unsupported, text_of)
 from lockd.names import LOCAL, path_in_cell, shown_name
+from lockd.operations import Delete  # noqa: F401; pickles of 0.3.0 name it in this module.
 from lockd.operations import (OPERATIONS, Committed, Create, Get, If, Native, Operation, Otherwise,
                               Put, Result, SetAcl, When, may_create, more_guards, path_of)
 from lockd.values import File, bytes_of, stat_of
