@@ -12,7 +12,7 @@ import itertools
 import json
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, as_completed
 from typing import Any, List, Optional
 
 import pytest
@@ -169,6 +169,17 @@ def test_job_that_would_run_later_is_refused(job: Any) -> None:
         lockd.once("once/later", every=3600)(job)
 
 
+class FailsWhenAwaited(Future):
+    def exception(self, timeout=None):
+        if not self.done():
+            self.set_exception(ZeroDivisionError())
+        return super().exception(timeout)
+
+    def add_done_callback(self, callback):
+        self.exception()
+        super().add_done_callback(callback)
+
+
 def test_work_that_a_job_returns_isnt_done(endpoints: str) -> None:
     async def in_asyncio(job: Any) -> None:
         async def wrapper() -> Any:
@@ -179,21 +190,25 @@ def test_work_that_a_job_returns_isnt_done(endpoints: str) -> None:
 
     with lockd.connect(endpoints) as cell:
         decorate = lockd.once("once/returned", every=3600, cell=cell)
-        for job in (lambda: coroutine(), lambda: generator(), lambda: async_generator(),
-                    contextlib.contextmanager(generator), lambda: [coroutine(), coroutine()],
-                    lambda: enumerate(generator()), lambda: {"rest": (1, generator())},
-                    lambda: itertools.islice(generator(), 5)):
+        for job in (lambda: coroutine(), lambda: [coroutine(), coroutine()],
+                    lambda: {"rest": (1, coroutine())}, lambda: map(coroutine, "ab")):
             with pytest.raises(TypeError, match="without the lock"):
                 decorate(job)()
             with pytest.raises(TypeError, match="without the lock"):
                 asyncio.run(in_asyncio(job))
+        for job in (lambda: async_generator(), contextlib.contextmanager(generator),
+                    functools.wraps(generator)(lambda: generator())):
+            with pytest.raises(TypeError, match="without the lock"):
+                decorate(job)()
+        with pytest.raises(ZeroDivisionError):
+            decorate(lambda: (1 / number for number in (1, 0)))()
         with pytest.raises(TypeError, match="Task"):
             asyncio.run(in_asyncio(lambda: asyncio.create_task(coroutine())))
         with ThreadPoolExecutor(1) as thread, pytest.raises(ZeroDivisionError):
             decorate(lambda: thread.submit(lambda: 1 / 0))()
         with ThreadPoolExecutor(1) as thread:
             def several() -> Any:
-                return [thread.submit(time.sleep, 0.05), thread.submit(lambda: 1 / 0)]
+                return [thread.submit(int), FailsWhenAwaited()]
 
             with pytest.raises(ZeroDivisionError):
                 decorate(several)()
@@ -205,6 +220,106 @@ def test_work_that_a_job_returns_isnt_done(endpoints: str) -> None:
         assert lockd.once("once/data", every=3600, cell=cell)(lambda: cycle)() is cycle
         # A wrapper that runs a coroutine to its end is a job like any other.
         assert decorate(functools.wraps(coroutine)(lambda: asyncio.run(asyncio.sleep(0, 1))))() == 1
+
+
+def once(client, name, function):
+    """The function as a job, for either shell."""
+    async def job(held):
+        return function(held)
+
+    if isinstance(client, lockd.Cell):
+        return lockd.once(name, 3600, cell=client)(function)
+    return lockd.aio.once(name, 3600, cell=client)(job)
+
+
+@both_shells
+async def test_iterator_in_a_result_runs_under_the_lock(client, name):
+    def work(held):
+        return (held.valid_for > 0 for _ in range(2))
+
+    def in_a_pool(held):
+        with ThreadPoolExecutor(1) as pool:
+            return pool.map(bool, work(held))
+
+    def completed(held):
+        with ThreadPoolExecutor(1) as pool:
+            return as_completed([pool.submit(bool, each) for each in work(held)])
+
+    cases = [(work, list), (in_a_pool, list),
+             (completed, lambda result: [future.result() for future in result]),
+             (lambda held: map(lambda _: held.valid_for > 0, "ab"), list),
+             (lambda held: itertools.islice(work(held), 5), list),
+             (lambda held: enumerate(work(held)), lambda result: list(dict(result).values())),
+             (lambda held: itertools.groupby(work(held)), lambda result: list(next(result)[1])),
+             (lambda held: {"a": [(1, work(held))]}, lambda result: list(result["a"][0][1]))]
+    for number, (function, items) in enumerate(cases):
+        job = once(client, f"{name}/{number}", function)
+        assert items(await done(job())) == [True, True]
+        assert await done(job()) is None
+
+
+@both_shells
+async def test_failures_among_finished_results_are_the_callers(client, name):
+    def mapped(held):
+        with ThreadPoolExecutor(1) as pool:
+            return pool.map(lambda number: 1 / number, (1, 0))
+
+    def listed(held):
+        with ThreadPoolExecutor(1) as pool:
+            return [pool.submit(lambda: 1 / 0)]
+
+    results = await done(once(client, f"{name}/map", mapped)())
+    assert next(results) == 1
+    with pytest.raises(ZeroDivisionError):
+        next(results)
+    assert (await done(once(client, f"{name}/list", listed)()))[0].exception()
+    for each in ("map", "list"):
+        assert await done(once(client, f"{name}/{each}", mapped)()) is None
+
+
+@both_shells
+async def test_endless_iterator_is_returned(client, name, monkeypatch, caplog):
+    monkeypatch.setattr("lockd.results.ITEMS_MAX", 3)
+    result = await done(once(client, name, lambda held: map(str, itertools.count()))())
+    assert "".join(itertools.islice(result, 5)) == "01234" and "without the lock" in caplog.text
+
+
+def test_async_results(endpoints):
+    async def job(held):
+        async def rows():
+            yield held.valid_for > 0
+
+        cancelled = asyncio.create_task(asyncio.Event().wait())
+        cancelled.cancel()
+        return rows(), cancelled
+
+    async def work():
+        async with lockd.aio.connect(endpoints) as cell:
+            rows, _ = await lockd.aio.once("once/rows", 3600, cell=cell)(job)()
+            assert [row async for row in rows] == [True]
+
+    asyncio.run(work())
+
+
+@both_shells
+async def test_decorators_below_once_get_held_as_they_accept_it(client, name):
+    def plain(day, held):
+        return day, held.name
+
+    async def awaited(day, held):
+        return plain(day, held)
+
+    shell, job = (lockd, plain) if isinstance(client, lockd.Cell) else (lockd.aio, awaited)
+    positional = functools.wraps(job)(lambda *arguments: job(*arguments))
+    for number, wrapper in enumerate([
+            lambda *arguments, **named: job(*arguments, held=named["held"]),
+            lambda day, **named: job(day, **named),
+            lambda day, lock, **named: job(day, lock), lambda day, held, /: job(day, held),
+            positional, None]):
+        wrapper = functools.wraps(job)(wrapper) if wrapper else functools.wraps(positional)(
+            lambda *arguments, **named: positional(*arguments, **named))
+        run = shell.once(f"{name}/{number}", 3600, cell=client)(wrapper)
+        assert await done(run(7)) == (7, f"{name}/{number}")
 
 
 def test_held_may_come_before_other_parameters(endpoints: str) -> None:

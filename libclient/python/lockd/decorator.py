@@ -6,7 +6,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
-from typing import Any, Callable, Dict, Optional, Tuple, TypeVar
+from typing import Any, Callable, Dict, List, Optional, Tuple, TypeVar
 
 from lockd.core import Deadline
 from lockd.request import Wanted
@@ -81,6 +81,40 @@ class Function:
             parameters=[each for each in signature.parameters.values() if each is not held])
         if held.kind is not held.KEYWORD_ONLY:
             self._position = list(signature.parameters).index("held")
+
+
+class Job(Function):
+    """A function that once() decorates.  It gets `held` as a keyword, where a decorator below
+    once() can read it, unless the function or such a decorator only accepts it by position."""
+
+    def call(self, held: object, arguments: Tuple[object, ...], named: Dict[str, object]) -> Any:
+        if self._position is None or self._needs_position(self._position, arguments, named):
+            return super().call(held, arguments, named)
+        return self._function(*arguments, **named, held=held)
+
+    def _needs_position(self, at: int, arguments: Tuple[object, ...], named: Dict[str, object]
+                        ) -> bool:
+        wrappers: List[Callable[..., Any]] = []
+        inspect.unwrap(self._function, stop=wrappers.append)
+        signatures = []
+        for wrapper in wrappers:
+            with contextlib.suppress(ValueError):  # As for functools.lru_cache.
+                signatures.append(inspect.signature(wrapper, follow_wrapped=False))
+        for signature in (*signatures, inspect.signature(self._function)):
+            for bind in (signature.bind, signature.bind_partial):  # A wrapper may add arguments.
+                by_position = _binds(bind, (*arguments[:at], None, *arguments[at:]), named)
+                if by_position != _binds(bind, arguments, {**named, "held": None}):
+                    return by_position
+        return False
+
+
+def _binds(bind: Callable[..., object], arguments: Tuple[object, ...], named: Dict[str, object]
+           ) -> bool:
+    try:
+        bind(*arguments, **named)
+    except TypeError:
+        return False
+    return True
 
 
 class Decorated(Function):

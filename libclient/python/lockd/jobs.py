@@ -6,19 +6,19 @@ from __future__ import annotations
 import concurrent.futures
 import contextlib
 import datetime
-import gc
 import inspect
 import json
 import logging
 import os
 import socket
-from typing import TYPE_CHECKING, Any, Callable, List, Optional, Protocol, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, Callable, Optional, Protocol, TypeVar, cast, overload
 
 from lockd.cell import Cell, connect
-from lockd.decorator import Function, Unrelated, calls_one, is_future, stop_if_unfinished
+from lockd.decorator import Job, Unrelated, calls_one
 from lockd.errors import Invalid, NotAcquired, WaitEnded
 from lockd.held import Held
 from lockd.options import milliseconds
+from lockd.results import Finishing, finish, refusal
 from lockd.values import File
 
 if TYPE_CHECKING:
@@ -30,8 +30,6 @@ R = TypeVar("R")
 S = TypeVar("S")
 
 _log = logging.getLogger("lockd")
-
-_CONTAINERS = (list, tuple, set, frozenset, dict, enumerate, zip)
 
 
 def now() -> datetime.datetime:
@@ -68,40 +66,6 @@ def check_every(every: float) -> None:
         raise Invalid(f"every={every}; it is the time between two runs, in seconds")
 
 
-def refusal(name: str, what: str) -> TypeError:
-    return TypeError(f"{name}: the job {what}, so its work would run without the lock; finish the "
-                     "work in the function, and use lockd.aio.once for an async def")
-
-
-def items_in(result: object) -> List[Any]:
-    """The result, and what the built-in containers and iterators in it hold."""
-    items, seen = [result], {id(result)}
-    for item in items:
-        if type(item) in _CONTAINERS or type(item).__module__ == "itertools":
-            inner = {id(each): each for each in gc.get_referents(item)
-                     if gc.is_tracked(each) and id(each) not in seen}
-            seen.update(inner)
-            items.extend(inner.values())
-    return items
-
-
-def futures_in(items: List[Any]) -> List[concurrent.futures.Future[Any]]:
-    """The executor futures.  Their threads can't be stopped, so the job waits with its lock."""
-    return [item for item in items if isinstance(item, concurrent.futures.Future)]
-
-
-def refuse_unfinished(name: str, items: List[Any], awaitable: bool) -> None:
-    """Raises TypeError if the job has returned work that is still to be done, and ends that work.
-    `awaitable`: a result that is any object for `await` counts as such."""
-    unfinished = [item for item in items if stop_if_unfinished(item)]
-    if awaitable and inspect.isawaitable(items[0]) and not is_future(items[0]):
-        unfinished.append(items[0])
-    if unfinished:
-        raise refusal(name, f"has returned a {type(unfinished[0]).__name__}")
-    for future in filter(is_future, items):
-        future.result()  # Raises if the job has failed.
-
-
 class Once(Protocol):
     """The decorator that once() returns.  Callers leave out `held`, and may get None."""
 
@@ -133,9 +97,13 @@ def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Opti
 
     `every` is the time between two runs, in seconds.  The other hosts wait, take over if the first
     one fails, and else return None.  They wait for `timeout` seconds, by default half of `every`.
-    If the function raises, it doesn't count as done.  A coroutine or generator would run after the
-    lock is given back, so a function that is or returns one raises TypeError.  If it returns
-    futures of an executor, the lock is held until they are done.
+    If the function raises, it doesn't count as done.
+
+    A coroutine or generator function would run after the lock is given back, so it raises
+    TypeError, as does a job that returns an unfinished coroutine or task.  Other work in the result
+    is finished under the lock, and its failure is the job's: the call waits for the futures of an
+    executor, and replaces a generator, `map` or `filter` with a generator over its items.  Failed
+    futures are ordinary results if the job returns a collection in which all futures are done.
 
     The function gets the lock if it has a parameter `held`.  A long job calls held.check() before
     each step.  The lock's file tells when the job was last begun, and where.  Without `cell`, each
@@ -150,11 +118,12 @@ def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Opti
                 inspect.iscoroutinefunction, inspect.isgeneratorfunction,
                 inspect.isasyncgenfunction)):
             raise refusal(name, "is a coroutine or generator")
-        decorated = Function(function)
+        decorated = Job(function)
 
         def run(*arguments: object, **named: object) -> Optional[R]:
             def job(held: Held) -> R:
-                return cast(R, decorated.call(held, arguments, named))
+                result = decorated.call(held, arguments, named)
+                return cast(R, _wait(finish(name, function, result, held.check, awaited=False)))
 
             wait = every / 2 if timeout is None else timeout
             if cell is not None:
@@ -180,11 +149,17 @@ def _run(cell: Cell, name: str, every: float, timeout: float, job: Callable[[Hel
         if is_done(record, every, called):
             return None
         result = job(held)
-        items = items_in(result)
-        for future in futures_in(items):
-            with contextlib.suppress(concurrent.futures.CancelledError):
-                future.exception()  # Waits.
-        refuse_unfinished(name, items, awaitable=True)
         held.check()
         cell.put(name, mark_of(called), if_generation=record.generation)
         return result
+
+
+def _wait(steps: Finishing) -> Any:
+    while True:
+        try:
+            future = next(steps)
+        except StopIteration as done:
+            return done.value
+        if future is not None:
+            with contextlib.suppress(concurrent.futures.CancelledError):
+                future.exception()

@@ -11,10 +11,10 @@ from typing import (TYPE_CHECKING, Any, Awaitable, Callable, Coroutine, Optional
 
 from lockd.aio.cell import Cell, connect
 from lockd.aio.held import Held
-from lockd.decorator import Function, Unrelated, calls_one
+from lockd.decorator import Job, Unrelated, calls_one
 from lockd.errors import NotAcquired, WaitEnded
-from lockd.jobs import (check_every, futures_in, is_done, items_in, mark_of, now, refusal,
-                        refuse_unfinished)
+from lockd.jobs import check_every, is_done, mark_of, now
+from lockd.results import END, Finishing, finish, refusal
 
 if TYPE_CHECKING:
     from typing_extensions import Concatenate, ParamSpec
@@ -62,11 +62,13 @@ def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Opti
     def decorate(function: Callable[..., Awaitable[R]]) -> Callable[..., Awaitable[Optional[R]]]:
         if calls_one(function, inspect.isasyncgenfunction):
             raise refusal(name, "is a generator")
-        decorated = Function(function)
+        decorated = Job(function)
 
         async def run(*arguments: object, **named: object) -> Optional[R]:
-            def job(held: Held) -> Awaitable[R]:
-                return cast(Awaitable[R], decorated.call(held, arguments, named))
+            async def job(held: Held) -> R:
+                result = await decorated.call(held, arguments, named)
+                steps = finish(name, function, result, held.check, awaited=True)
+                return cast(R, await _wait(steps))
 
             wait = every / 2 if timeout is None else timeout
             if cell is not None:
@@ -92,9 +94,24 @@ async def _run(cell: Cell, name: str, every: float, timeout: float,
         if is_done(record, every, called):
             return None
         result = await job(held)
-        items = items_in(result)
-        await asyncio.gather(*map(asyncio.wrap_future, futures_in(items)), return_exceptions=True)
-        refuse_unfinished(name, items, awaitable=False)
         held.check()
         await cell.put(name, mark_of(called), if_generation=record.generation)
         return result
+
+
+async def _wait(steps: Finishing) -> Any:
+    item = None
+    while True:
+        try:
+            step = steps.send(item)
+        except StopIteration as done:
+            return done.value
+        if step is None:
+            await asyncio.sleep(0)
+        elif inspect.isasyncgen(step):
+            try:
+                item = await step.__anext__()
+            except StopAsyncIteration:
+                item = END
+        else:
+            await asyncio.gather(asyncio.wrap_future(step), return_exceptions=True)
