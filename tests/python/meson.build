@@ -4,7 +4,7 @@ python_tests = [
   'files', 'fork', 'green', 'group', 'inspect', 'lock_all', 'lockctl', 'locks', 'loss', 'manual',
   'mirror', 'native', 'nested', 'once', 'parsers', 'properties', 'recipes', 'register', 'session',
   'shop', 'testing', 'tree', 'types', 'watch', 'workers', 'writes', 'one_address',
-  'group_trouble',
+  'group_trouble', 'pipes',
 ]
 # A child that is forked while other threads allocate may hang in AddressSanitizer, so these run
 # only without it.

@@ -18,7 +18,7 @@ import tempfile
 from dataclasses import dataclass, field
 from typing import IO, Any, Dict, List, Optional, Protocol, Sequence, Type, Union
 
-from lockd import errors, green
+from lockd import errors, green, pipes
 from lockd._native import lib
 from lockd.core import Pause, Steps, log
 from lockd.options import FOREVER_MS, Options, milliseconds
@@ -84,7 +84,8 @@ class _Process:
         self._closed = False
         try:
             self._popen = subprocess.Popen([_find_program(), *words], env=environment,
-                                           stdin=files[0], stdout=files[1], stderr=files[2])
+                                           stdin=files[0], stdout=files[1], stderr=files[2],
+                                           pass_fds=pipes.descriptors(environment.values()))
         except OSError as error:
             if error.errno != errno.E2BIG:
                 raise

@@ -6,9 +6,11 @@ from __future__ import annotations
 import inspect
 import math
 import os
+import re
 from dataclasses import dataclass
 from typing import Any, Callable, Dict, Iterable, List, Optional, Union
 
+from lockd import pipes
 from lockd._native import ffi, lib
 from lockd.errors import Invalid, error_of, text_of
 from lockd.session import SessionCallback
@@ -23,6 +25,7 @@ _VARIABLES = {
     "endpoints": "LOCKD_ENDPOINTS", "ca": "LOCKD_CA", "cert": "LOCKD_CERT", "key": "LOCKD_KEY",
     "tls_name": "LOCKD_TLS_NAME", "credential": "LOCKD_CREDENTIAL_FILE",
 }
+_FILES = ("ca", "cert", "key", "credential")
 _ONLY_GIVEN = "LOCKD_ONLY_GIVEN"
 _OFF = ("", "0", "false", "no", "off")
 
@@ -114,13 +117,15 @@ def make_options(endpoints: Union[str, Iterable[str], None], timeout: Optional[f
             raise TypeError(f"{name} must be a str, not {type(value).__name__}")
         if value is not None and "\0" in value:
             raise Invalid(f"{name}: it has a NUL character")
-        if name in ("ca", "cert", "key", "credential") and "\n" in (value or ""):
+        if name in _FILES and "\n" in (value or ""):
             raise Invalid(f"{name}: pass the name of a file, not its content")  # A secret.
     only_given = only_given or os.environ.get(_ONLY_GIVEN, "").strip().lower() not in _OFF
+    paths = {name: path for name, path in texts.items() if name in _FILES and path is not None}
+    texts.update({name: pipes.rereadable(name, path) for name, path in paths.items()})
     options = Options(timeout=timeout, lease=lease, label=label, cache=cache,
                       only_given=only_given, on_session=on_session, grace=grace,
                       connect_timeout=connect_timeout, clock_drift=clock_drift, **texts)
-    _check(options)
+    _check(options, paths)
     return options
 
 
@@ -147,12 +152,18 @@ def _tidy(endpoints: Optional[str]) -> Optional[str]:
     return ",".join(part for part in parts if part) or endpoints
 
 
-def _check(options: Options) -> None:
+def _check(options: Options, paths: Dict[str, str]) -> None:
+    """`paths` are the files as the program has named them."""
     keep: List[Any] = []
     why = ffi.new("char[]", WHY_MAX)
     lib.lockd_client_check(options.to_native(keep), why, WHY_MAX)
     if why[0] != b"\0":
-        raise Invalid(f"connect: {text_of(why)}")
+        text = text_of(why)
+        for name, path in paths.items():
+            copy = getattr(options, name)
+            if copy != path:
+                text = f"the pipe {path}".join(re.split(rf"{copy}\b", text))
+        raise Invalid(f"connect: {text}")
 
 
 def new_client(options: Options, log_note: Any) -> Any:
