@@ -104,9 +104,16 @@ def test_threads_that_clean_up_exclude_each_other(endpoints):
 def test_tasks(endpoints):
     async def work():
         async with lockd.aio.connect(endpoints) as cell:
+            async def unrelated():
+                await entered.wait()
+                await cell.delete("delete/task")
+
+            async with cell.lock("delete/task"):  # A child of an earlier block has no right.
+                entered, earlier = asyncio.Event(), asyncio.create_task(unrelated())
             async with cell.lock("delete/task") as held:
+                entered.set()
                 with pytest.raises(lockd.NotAcquired):
-                    await asyncio.create_task(cell.delete("delete/task"))
+                    await earlier
                 with pytest.raises(lockd.Conflict):
                     await cell.delete("delete/task", if_generation=9)
                 held.check()
@@ -115,3 +122,51 @@ def test_tasks(endpoints):
                 return await cell.exists("delete/task")
 
     assert asyncio.run(work()) is False
+
+
+@pytest.mark.parametrize("child", [
+    asyncio.gather, asyncio.shield, asyncio.create_task, lambda call: asyncio.wait_for(call, 600),
+    lambda call: asyncio.gather(asyncio.wait_for(call, 600))])
+def test_child_of_the_holder_deletes(endpoints, child):
+    async def work():
+        async with lockd.aio.connect(endpoints) as cell:
+            async with cell.lock("delete/child") as held:
+                await child(cell.delete("delete/child"))
+                assert held.lost.is_set()
+            held = await cell.lock("delete/child").acquire()
+            await child(cell.txn(Delete("delete/child")))
+            assert held.lost.is_set()
+            for delete in (child, lambda call: call):
+                held = await asyncio.create_task(cell.lock("delete/child").acquire())
+                await delete(cell.delete("delete/child"))
+                assert held.lost.is_set()
+
+    asyncio.run(work())
+
+
+def test_thread_that_a_block_awaits_deletes(endpoints):
+    with lockd.connect(endpoints) as cell, cell.lock("delete/to_thread") as held:
+        asyncio.run(asyncio.to_thread(cell.delete, held.name))
+        assert held.lost.is_set()
+
+
+def test_lock_that_was_handed_to_a_task_is_safe_from_its_relatives(endpoints):
+    async def work():
+        async def hold():
+            async with held:
+                entered.set()
+                await leave.wait()
+                held.check()
+
+        async with lockd.aio.connect(endpoints) as cell:
+            entered, leave = asyncio.Event(), asyncio.Event()
+            held = await cell.lock("delete/handed").acquire()
+            holder = asyncio.create_task(hold())
+            await entered.wait()
+            for call in (cell.delete(held.name), asyncio.create_task(cell.delete(held.name))):
+                with pytest.raises(lockd.NotAcquired):
+                    await call
+            leave.set()
+            await holder
+
+    asyncio.run(work())

@@ -20,6 +20,11 @@ import lockd
 import lockd.aio
 
 
+@pytest.fixture(autouse=True)
+def short_grace(monkeypatch):
+    monkeypatch.setattr("lockd.request.GRACE_PAUSES", 1)
+
+
 @both_shells
 async def test_endless_wait_for_the_own_lock_is_refused(client, name):
     async with block(client.lock(name)) as held:
@@ -100,6 +105,90 @@ def test_lock_that_another_thread_releases_can_be_awaited(cell):
         assert client.lock("nested/handed").acquire().token > first.token
 
 
+@pytest.mark.parametrize("places", [None, 1])
+@pytest.mark.parametrize("way", ["stack", "call", "wrapper", "generator", "release"])
+def test_block_that_another_thread_ends_can_be_awaited(cell, monkeypatch, way, places):
+    def holding():
+        with lock:
+            yield
+
+    def release():
+        if way != "release":  # That request first waits outside the queue.
+            wait_claims(cell, name, 1, 1)
+        end()
+
+    name = f"nested/{way}/{places}"
+    monkeypatch.setattr("lockd.request.GRACE_PAUSES", 10**6)
+    with lockd.connect(cell.endpoints) as client, ThreadPoolExecutor(1) as thread:
+        lock, stack = client.lock(name, places=places), contextlib.ExitStack()
+        end = stack.close
+        if way == "call":
+            lock.__enter__()
+            stack.push(lock)
+        elif way == "generator":
+            next(stack.enter_context(contextlib.closing(holding())))
+        elif way != "release":
+            stack.enter_context(lock if way == "stack" else contextlib.contextmanager(holding)())
+        with lock if way == "release" else contextlib.nullcontext():
+            end = lock.release if way == "release" else end
+            thread.submit(release)
+            client.lock(name, places=places).acquire()
+
+
+def test_with_statement_that_has_handed_its_lock_over_doesnt_count(cell):
+    @contextlib.contextmanager
+    def place():
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(client.lock("nested/over"))
+            yield stack
+
+    def work(stack):
+        with stack:
+            wait_claims(cell, "nested/over", 1, 1)
+
+    with lockd.connect(cell.endpoints) as client, ThreadPoolExecutor(1) as thread:
+        for _ in range(2):
+            with place() as stack:
+                thread.submit(work, stack.pop_all())
+        client.lock("nested/over").acquire()
+
+
+def test_block_that_another_task_ends_can_be_awaited(cell, caplog):
+    async def work():
+        async def release():
+            await asyncio.to_thread(wait_claims, cell, "nested/stack", 1, 1)
+            await stack.aclose()
+
+        async with lockd.aio.connect(cell.endpoints) as client:
+            stack = contextlib.AsyncExitStack()
+            await stack.enter_async_context(client.lock("nested/stack"))
+            worker = asyncio.create_task(release())
+            async with client.lock("nested/stack"):
+                await worker
+
+    asyncio.run(work())
+    assert "nested/stack: this thread or task waits for a lock that it has taken" in caplog.text
+
+
+def test_with_statement_is_recognized_among_other_threads(endpoints):
+    def holding():
+        with client.lock("nested/busy"):
+            yield
+
+    async def in_a_task():
+        async with lockd.aio.connect(endpoints) as cell, cell.lock("nested/busy"):
+            with pytest.raises(lockd.SelfDeadlock):
+                await cell.lock("nested/busy").acquire()
+
+    with lockd.connect(endpoints) as client, ThreadPoolExecutor(1) as thread:
+        thread.submit(int)
+        for outer in (lambda: client.lock("nested/busy"), contextlib.contextmanager(holding),
+                      lambda: client.lock("nested/busy").acquire()):
+            with outer(), pytest.raises(lockd.SelfDeadlock):
+                client.lock("nested/busy").acquire()
+        asyncio.run(in_a_task())
+
+
 def test_pool_thread_is_not_in_the_block_that_it_entered_for_an_earlier_request(cell):
     """As in a web framework, which runs each step of a request on any thread of a pool."""
     with lockd.connect(cell.endpoints) as client, ThreadPoolExecutor(1) as pool:
@@ -113,6 +202,9 @@ def test_pool_thread_is_not_in_the_block_that_it_entered_for_an_earlier_request(
 
 def test_abandoned_async_generator_is_given_time_to_end_its_block(endpoints, monkeypatch):
     """After a `break`, asyncio closes the generator in a task of its own."""
+    monkeypatch.setattr("lockd.request.GRACE_PAUSES", 10**6)
+    monkeypatch.setattr("lockd.waiting.has_other_threads", lambda: False)  # The harness has some.
+
     async def rows():
         async with client.lock("nested/rows") as held:
             try:
@@ -126,7 +218,7 @@ def test_abandoned_async_generator_is_given_time_to_end_its_block(endpoints, mon
                 break
             async with client.lock("nested/rows") as held:
                 assert held.token > token
-            monkeypatch.setattr("lockd.request.GENERATOR_PAUSES", 1)
+            monkeypatch.setattr("lockd.request.GRACE_PAUSES", 1)
             async for _ in rows():
                 with pytest.raises(lockd.SelfDeadlock):
                     await client.lock("nested/rows").acquire()

@@ -55,7 +55,7 @@ def test_names() -> None:
 
 
 def test_sequencer_as_guard() -> None:
-    session = types.SimpleNamespace(by_token={}, by_user={})
+    session = types.SimpleNamespace(by_token={}, by_user={}, by_requester={})
     for data in damaged(b"/ls/prod/a:exclusive:17"):
         with contextlib.suppress(Invalid):
             assert grant._own_lock(session, b"a", data.decode(errors="surrogateescape")) is None

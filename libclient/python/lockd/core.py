@@ -162,6 +162,7 @@ class Session:
         self.by_token: weakref.WeakValueDictionary[Tuple[bytes, int], Any]
         self.by_user: weakref.WeakValueDictionary[Tuple[bytes, int], Any]
         self.by_token, self.by_user = weakref.WeakValueDictionary(), weakref.WeakValueDictionary()
+        self.by_requester = self.by_user.copy()
 
     @property
     def alive(self) -> bool:

@@ -13,13 +13,15 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
+import itertools
+import math
 import os
 import sys
 import weakref
 from typing import (Any, ContextManager, Dict, Generic, Iterator, List, Optional, Protocol,
-                    Sequence, Tuple, TypeVar, Union)
+                    Sequence, Tuple, TypeVar, Union, cast)
 
-from lockd import acquire, core, waiting
+from lockd import acquire, core, frames, waiting
 from lockd.errors import LockLost
 from lockd.names import encode, full_name, path_in_cell
 
@@ -29,6 +31,14 @@ G = TypeVar("G", bound="Grant")
 # framework may enter a block on a pool thread, and lend that thread to the next request.
 _entered: contextvars.ContextVar[Tuple[weakref.ref[Grant], ...]] = contextvars.ContextVar(
     "lockd", default=())
+
+# A thread or task, and a number that increases whenever one requests or takes a lock.
+Moment = Tuple["weakref.ref[object]", int]
+_moments = itertools.count()
+# The running code and the threads and tasks from which it has inherited its context, each with its
+# last moment before that.  A child may delete the file of a lock that its parent held by then.
+_family: contextvars.ContextVar[Tuple[Moment, ...]] = contextvars.ContextVar(
+    "lockd-family", default=())
 
 
 class Flag(Protocol):
@@ -48,6 +58,14 @@ def current_user() -> object:
         return (asyncio and asyncio.current_task()) or waiting.current_user()
     except (RuntimeError, AttributeError):  # No loop runs, or asyncio is being imported.
         return waiting.current_user()
+
+
+def new_moment() -> Moment:
+    """Tasks that the caller starts from now on inherit it."""
+    user = current_user()
+    moment = weakref.ref(user), next(_moments)
+    _family.set((moment, *(each for each in _family.get() if each[0]() not in (None, user))))
+    return moment
 
 
 def _still_entered() -> List[Grant]:
@@ -80,9 +98,20 @@ class Holding:
     def _enter(self) -> None:
         """Assigns the locks to this thread or task, until they are released."""
         outermost = [held for held in self._members if held._outer is None]
+        callers = frames.callers()
         for held in outermost:
             held._adopt()
+            held._callers = callers
         _entered.set(tuple(map(weakref.ref, dict.fromkeys(_still_entered() + outermost))))
+
+    def _acquired_for(self, request: Moment) -> None:
+        """asyncio.wait_for() and gather() run acquire() in a task of their own.  When that task has
+        ended, the caller of lock() may delete the lock's file."""
+        requester = request[0]()
+        for held in self._members:
+            if held._lock is not None and requester not in (None, current_user()):
+                held._request = request
+                held._lock.session.by_requester[held._path, id(requester)] = held
 
     def _ended(self) -> Optional[Grant]:
         """A lock that is no longer certain to be held."""
@@ -125,7 +154,8 @@ class Grant(Holding, core.Holder):
         self._pid = os.getpid()
         self._deleted = False  # The program deletes the lock's file, or has done so.
         self._was_ended = False  # When it was given up, an operator had ended its session.
-        self._in_generator = False  # An async generator has entered its block.
+        self._callers: frames.Callers = {}  # When its block was entered.
+        self._request: Optional[Moment] = None  # Of lock(), if another task has called that.
         self._path = lock.options.path
         self._sets: Tuple[weakref.ref[Grants[Any]], ...] = ()  # They are lost with this lock.
         if outer is None:
@@ -173,10 +203,16 @@ class Grant(Holding, core.Holder):
 
     def _adopt(self) -> None:
         """Assigns the lock to this thread or task, which may then delete its file."""
-        user, lock = current_user(), self._lock
-        self._user = weakref.ref(user)
+        (self._user, self._adopted), lock = new_moment(), self._lock
         if lock is not None:
-            lock.session.by_user[self._path, id(user)] = self
+            lock.session.by_user[self._path, id(self._user())] = self
+
+    def _belongs_to(self, user: object, moment: float) -> bool:
+        """Whether a thread or task has held the lock since that moment."""
+        owner = self._user()
+        if self._request is not None and (owner is None or getattr(owner, "done", bool)()):
+            return self._request[0]() is user and self._request[1] <= moment
+        return owner is user and self._adopted <= moment
 
     @contextlib.contextmanager
     def _deleting(self, lock: acquire.Lock) -> Iterator[None]:
@@ -330,7 +366,8 @@ def sequencers_of(guard: Union[Holding, str]) -> List[bytes]:
 
 
 def _own_lock(session: core.Session, path: bytes, guard: Guard) -> Optional[Grant]:
-    """The lock that a delete of this path may end: its guard, or this thread's or task's."""
+    """The lock that a delete of this path may end: its guard, this thread's or task's, or one that
+    its parent held when it was started."""
     if isinstance(guard, Holding):
         guard = next((each._outer or each for each in guard._members if each._path == path), None)
     held: Optional[Grant] = guard if isinstance(guard, Grant) else None
@@ -341,9 +378,12 @@ def _own_lock(session: core.Session, path: bytes, guard: Guard) -> Optional[Gran
             held = session.by_token.get((path, int(token)))
     if held is not None and held._path == path and (held is guard or not held._options.shared):
         return held
-    user = current_user()
-    held = session.by_user.get((path, id(user)))
-    return held if held is not None and held._user() is user else None
+    for user, moment in ((current_user(), math.inf), *((each(), at) for each, at in _family.get())):
+        for locks in () if user is None else (session.by_user, session.by_requester):
+            held = locks.get((path, id(user)))
+            if held is not None and held._lock is not None and held._belongs_to(user, moment):
+                return cast(Grant, held)
+    return None
 
 
 def deleting(session: core.Session, name: str, guard: Guard, native: Any) -> ContextManager[None]:

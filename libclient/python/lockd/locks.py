@@ -166,8 +166,9 @@ class Locks:
         With `reentrant`, a thread that is in a block of this lock enters at once, under the same
         token, and the block that ends last releases the lock.  Other threads, child tasks and
         forked processes wait as usual.  Without it, a nested wait raises SelfDeadlock, also through
-        another cell object, or NotAcquired when its timeout is over.  A block in an async generator
-        first gets a second to end, because asyncio closes the generator some time after a `break`.
+        another cell object, or NotAcquired when its timeout is over.  Other threads and tasks first
+        get two seconds to release the lock.  If there are any, and the lock isn't in a `with`
+        statement of the caller, as with an ExitStack, the request logs a warning and waits.
 
         `@cell.lock("backup")` runs each call of a function under the lock.  `name` may then be a
         function, which gets the arguments of the call and returns the name.

@@ -23,7 +23,7 @@ python_native = shared_module('_native', python_native_source,
 foreach file : [
   '__init__.py', '_native.pyi', 'acl.py', 'acquire.py', 'calls.py', 'cell.py', 'claims.py',
   'copying.py', 'core.py', 'decorator.py', 'ephemeral.py', 'errors.py', 'exits.py', 'fence.py',
-  'files.py', 'grant.py', 'green.py', 'health.py', 'held.py', 'jobs.py', 'lockctl.py',
+  'files.py', 'frames.py', 'grant.py', 'green.py', 'health.py', 'held.py', 'jobs.py', 'lockctl.py',
   'locks.py', 'mirror.py', 'names.py', 'operations.py', 'options.py', 'pipes.py', 'py.typed',
   'registration.py', 'request.py', 'results.py', 'session.py', 'streams.py', 'threads.py',
   'tree.py', 'values.py', 'waiting.py', 'writes.py', 'written.py',

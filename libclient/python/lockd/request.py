@@ -4,22 +4,25 @@
 from __future__ import annotations
 
 import dataclasses
+import functools
+import logging
 import os
+import sys
 from dataclasses import dataclass
 from typing import (Any, Callable, Dict, Generic, Iterable, List, Optional, Sequence, Tuple,
                     TypeVar, Union)
 
-from lockd import calls
+from lockd import calls, frames, green, waiting
 from lockd.acquire import Lock, LockOptions, acquire_all
-from lockd.core import Deadline, NeedSession, Pause, Steps
+from lockd.core import Deadline, NeedSession, Pause, Steps, log
 from lockd.errors import Denied, Invalid, SelfDeadlock
-from lockd.grant import Grant, Holding, current_user, own_locks
+from lockd.grant import Grant, Holding, current_user, new_moment, own_locks
 
 B = TypeVar("B", bound=Holding)
 
 LOCKS_MAX = 1000  # In one lock_all().
-# The time for an abandoned async generator to end its block.  Each pause lets the event loop run.
-GENERATOR_PAUSES, GENERATOR_PAUSE = 100, 0.01
+# The time for a lock to end without its thread or task.  Each pause lets the event loop run.
+GRACE_PAUSES, GRACE_PAUSE = 200, 0.01
 
 # For a decorator, a function may compute the names from the arguments of each call.
 Name = Union[str, Callable[..., str]]
@@ -123,7 +126,7 @@ def _refuse_deadlock(link: Any, options: LockOptions, around: Sequence[Grant], r
         if (lock is not None and lock.session.alive and own.places == options.places
                 and not (own.shared and options.shared) and (yield from _is_in_cell(held, link))):
             blocking.append(held)
-    if len(blocking) < (options.places or 1) or (yield from _one_ends(blocking)):
+    if not (yield from _stay_held(blocking, options)):
         return
     own = blocking[0]._options
     if own.shared:
@@ -139,15 +142,43 @@ def _refuse_deadlock(link: Any, options: LockOptions, around: Sequence[Grant], r
                        f"block, so it would wait for itself forever; {advice}")
 
 
-def _one_ends(blocking: Sequence[Grant]) -> Steps[bool]:
-    """Whether one of the blocks ends without the caller.  After a `break` out of `async for`,
-    asyncio closes the generator in a different task, and nothing shows that it is about to."""
-    if any(held._in_generator for held in blocking):
-        for _ in range(GENERATOR_PAUSES):
-            yield Pause(GENERATOR_PAUSE)
-            if not all(held._levels for held in blocking):
-                return True
-    return False
+def _stay_held(blocking: Sequence[Grant], options: LockOptions) -> Steps[bool]:
+    """Whether nothing but the caller can make room for its request.
+
+    Outside a `with` statement, any thread or task may have been given the lock.  Within one,
+    another may still call release().  And after a `break` out of `async for`, asyncio closes the
+    generator in a task that doesn't exist yet.  Nothing shows the last two, so they get time."""
+    places = options.places or 1
+    for _ in range(GRACE_PAUSES):
+        blocking = [held for held in blocking if held._levels]
+        if len(blocking) < places:
+            return False
+        in_statements = sum(frames.is_within(held._callers) for held in blocking) >= places
+        is_alone = _is_alone()
+        if in_statements and is_alone and not _is_task():  # A loop may also have timers.
+            break
+        if not in_statements and not is_alone:
+            _warn_once(options.name)
+            return False
+        yield Pause(GRACE_PAUSE)
+    return True
+
+
+def _is_alone() -> bool:
+    """Whether the caller is the program's only thread, task and greenlet."""
+    if waiting.has_other_threads() or green.current_greenlet() is not None:
+        return False
+    return not _is_task() or len(sys.modules["asyncio"].all_tasks()) == 1
+
+
+def _is_task() -> bool:
+    return current_user() is not waiting.current_user()
+
+
+@functools.lru_cache(maxsize=100)
+def _warn_once(name: str) -> None:
+    log(logging.WARNING, "%s: this thread or task waits for a lock that it has taken itself; the "
+        "wait only ends if another one releases that lock", name)
 
 
 def _is_in_cell(held: Grant, link: Any) -> Steps[bool]:
@@ -167,6 +198,7 @@ class RequestBase(Generic[B]):
 
     def __init__(self, wanted: Wanted) -> None:
         self._wanted = wanted
+        self._moment = new_moment()
         self._held: Optional[B] = None
         self._users: Dict[int, object] = {}  # By process: what waits, or is in a block.
         # If reentrant: each level, with its thread or task, and whether it is a block.
@@ -195,6 +227,7 @@ class RequestBase(Generic[B]):
 
     def _keep(self, held: B, is_block: bool) -> B:
         """Remembers the lock, for release() or the end of the block."""
+        held._acquired_for(self._moment)
         if not self._wanted.reentrant:
             self._held = held
             return held

@@ -5,9 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import inspect
 import logging
-import sys
 import threading
 from types import TracebackType
 from typing import Any, Optional, Sequence, Type, TypeVar
@@ -91,9 +89,8 @@ class Block(Holding):
             with contextlib.suppress(Unavailable):
                 await self.release()  # Raises LockLost, unless it was released before.
             raise ended._loss()
-        in_generator = _is_in_generator()
         for held in self._members:
-            held._block, held._in_generator = self, in_generator
+            held._block = self
         self._enter()
         self._task = asyncio.current_task()
         self._cancels = _cancels(self._task)
@@ -159,17 +156,6 @@ class Held(Grant, Block):
     def _give_up_idle(self) -> None:
         if self._block is None:  # The end of a block gives it back.
             self._give_up()
-
-
-def _is_in_generator() -> bool:
-    """Whether an async generator is among the callers, other than one of @asynccontextmanager."""
-    frame = sys._getframe()
-    while frame.f_back is not None:
-        if (frame.f_code.co_flags & inspect.CO_ASYNC_GENERATOR
-                and frame.f_back.f_globals.get("__name__") != "contextlib"):
-            return True
-        frame = frame.f_back
-    return False
 
 
 async def _take_back(task: Any, before: int, error: Optional[BaseException]) -> bool:
