@@ -111,20 +111,17 @@ def _():
         ca = ["--ca", authority.ca]
         authority.client("revoked")
         authority.cert("revoke", authority.folder / "client-revoked.pem")
-        authority.openssl("req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
-                          "-nodes", "-keyout", "old.key", "-subj", "/CN=old", "-out", "old.csr")
-        authority.openssl("x509", "-req", "-in", "old.csr", "-CA", "ca.pem", "-CAkey", "ca.key",
-                          "-days", "-1", "-out", "old.pem")
-        authority.openssl("req", "-x509", "-key", "old.key", "-subj", "/CN=self", "-out",
-                          "self.pem")
-        (authority.folder / "self.key").write_bytes((authority.folder / "old.key").read_bytes())
+        expired = authority.client("old")
+        reissue(authority, authority.files("client-old"), hours_old=2, hours_left=-1)
+        authority.openssl("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
+                          "-nodes", "-keyout", "self.key", "-subj", "/CN=self", "-out", "self.pem")
         stranger.client("mallory")
         await_log(replica, "tls.loaded")  # The list of revoked certificates.
 
         for options, client, server in (
                 (ca, "it demands a certificate", "it gave no certificate"),
                 (authority.options("client-revoked"), "it was revoked", "was revoked"),
-                (authority.options("old"), "it has expired", "has expired"),
+                (expired, "it has expired", "has expired"),
                 (authority.options("self"), "doesn't trust its CA", "self-signed"),
                 ([*ca, *stranger.options("client-mallory")[2:]], "doesn't trust its CA",
                  "not from a CA that is trusted here"),
