@@ -132,7 +132,7 @@ static void verdicts(void **state)
     for (const struct row *row = rows; row < rows + sizeof rows / sizeof rows[0]; row++) {
         struct scene s;
         set_scene(&s, row);
-        print_message("%s\n", row->name);
+        print_message("# %s\n", row->name);
         const bool settled = judge(&s, 1);
         assert_int_equal(s.verdict.verdict, row->first);
         assert_true(row->first == row->later || !settled);
