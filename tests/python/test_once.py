@@ -313,6 +313,7 @@ async def test_decorators_below_once_get_held_as_they_accept_it(client, name):
     positional = functools.wraps(job)(lambda *arguments: job(*arguments))
     for number, wrapper in enumerate([
             lambda *arguments, **named: job(*arguments, held=named["held"]),
+            lambda *arguments, **named: arguments[1].token and job(*arguments, **named),
             lambda day, **named: job(day, **named),
             lambda day, lock, **named: job(day, lock), lambda day, held, /: job(day, held),
             positional, None]):

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import contextlib
+import dis
 import functools
 import inspect
 from typing import Any, Callable, Dict, List, Optional, Tuple, TypeVar
@@ -85,7 +86,7 @@ class Function:
 
 class Job(Function):
     """A function that once() decorates.  It gets `held` as a keyword, where a decorator below
-    once() can read it, unless the function or such a decorator only accepts it by position."""
+    once() can read it, unless the function or such a decorator expects it by position."""
 
     def call(self, held: object, arguments: Tuple[object, ...], named: Dict[str, object]) -> Any:
         if self._position is None or self._needs_position(self._position, arguments, named):
@@ -105,7 +106,20 @@ class Job(Function):
                 by_position = _binds(bind, (*arguments[:at], None, *arguments[at:]), named)
                 if by_position != _binds(bind, arguments, {**named, "held": None}):
                     return by_position
+        return any(map(_takes_arguments_apart, wrappers))
+
+
+def _takes_arguments_apart(wrapper: Callable[..., Any]) -> bool:
+    """Whether a wrapper indexes or unpacks its *arguments, and looks for no keyword `held`."""
+    code = getattr(wrapper, "__code__", None)
+    if code is None or "held" in code.co_consts:
         return False
+    name = inspect.getargs(code).varargs
+    steps = list(dis.get_instructions(code))
+    return any(load.opname.startswith(("LOAD_FAST", "LOAD_DEREF")) and load.argval == name
+               and (use.opname.startswith("UNPACK_")
+                    or (use.opname in ("LOAD_CONST", "LOAD_SMALL_INT") and type(use.argval) is int))
+               for load, use in zip(steps, steps[1:]))
 
 
 def _binds(bind: Callable[..., object], arguments: Tuple[object, ...], named: Dict[str, object]
