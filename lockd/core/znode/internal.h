@@ -21,6 +21,7 @@ enum {
     ZK_OUTPUT_FIRST = 512,           /* Bytes of a new output buffer. */
     ZK_OUTPUT_PAUSE = 256 * 1024,    /* Output at which a connection's requests wait. */
     ZK_TURN_BYTES = 4 * 1024 * 1024, /* Output of a turn at which all requests wait. */
+    ZK_NO_ZXID = -1,
 };
 
 /* A request that waits, or whose command is on its way through the log. */

@@ -29,11 +29,22 @@ static void delay(struct service *s, struct zk_connection *c, uint64_t until_ms)
     list_push_back(&s->zookeeper->delayed, &c->ready_at);
 }
 
-static struct writer begin_reply(struct service *s, struct zk_connection *c, int32_t xid,
-                                 enum zk_error error, size_t room)
+/* A client takes a positive zxid as proof that it has all events up to that one.  On a new
+ * connection, it authenticates before it sets its watches again, so those replies must have none.
+ * The two values for "none" are ZooKeeper's. */
+static int64_t zxid_of_reply(const struct service *s, int32_t type, enum zk_error error)
+{
+    if (type == ZK_AUTH || type == ZK_SASL) {
+        return 0;
+    }
+    return error == ZK_UNIMPLEMENTED ? ZK_NO_ZXID : znode_counts(s->state).zxid;
+}
+
+static struct writer begin_reply(struct service *s, struct zk_connection *c,
+                                 const struct zk_request *q, enum zk_error error, size_t room)
 {
     struct writer w = zk_packet_begin(s, c, ZK_REPLY_HEAD + room);
-    zk_write_head(&w, xid, znode_counts(s->state).zxid, error);
+    zk_write_head(&w, q->xid, zxid_of_reply(s, q->type, error), error);
     return w;
 }
 
@@ -92,7 +103,8 @@ void zk_answer_command(struct service *s, struct zk_connection *c,
     struct writer w;
     if (closes) {
         c->is_over = true;
-        w = begin_reply(s, c, xid, ZK_OK, /* room= */ 0);
+        w = begin_reply(s, c, &(struct zk_request){.xid = xid, .type = answer.type}, ZK_OK,
+                        /* room= */ 0);
     } else {
         struct reader reply = reader_over(result->znode_reply);
         (void)read_raw(&reply, ZK_REPLY_HEAD - sizeof(int32_t));
@@ -120,18 +132,18 @@ static struct writer read_into_reply(struct service *s, struct zk_connection *c,
         s->zookeeper->turn_bytes += EPHEMERAL_COST * znode_counts(s->state).ephemerals;
     }
     for (size_t room = READ_ROOM, tried = 0; tried < ZOOKEEPER_REPLY_MAX;) {
-        struct writer w = begin_reply(s, c, q->xid, ZK_OK, room);
+        struct writer w = begin_reply(s, c, q, ZK_OK, room);
         w.capacity = min_of(w.capacity, ZOOKEEPER_REPLY_MAX);
         const enum zk_error error = znode_read(s->state, c->session->id, zk_identities(c), q, &w);
         if (!w.failed) {
             *ret_error = error;
-            return error == ZK_OK ? w : begin_reply(s, c, q->xid, error, /* room= */ 0);
+            return error == ZK_OK ? w : begin_reply(s, c, q, error, /* room= */ 0);
         }
         tried = w.capacity;
         s->zookeeper->turn_bytes += w.size; /* Or short errors could hide seconds of copying. */
         room = min_of(READ_GROWTH * tried, ZOOKEEPER_REPLY_MAX);
     }
-    return begin_reply(s, c, q->xid, *ret_error, /* room= */ 0);
+    return begin_reply(s, c, q, *ret_error, /* room= */ 0);
 }
 
 /* For the requests whose replies have no results from the tree. */
@@ -161,7 +173,7 @@ static void answer(struct service *s, struct zk_connection *c,
         zk_watch_read(s, c, q, error);
     } else {
         error = error == ZK_OK ? execute_other(s, c, q, request->proven) : error;
-        w = begin_reply(s, c, q->xid, error, sizeof(int32_t));
+        w = begin_reply(s, c, q, error, sizeof(int32_t));
         if (q->type == ZK_ADD_WATCH && error == ZK_OK) {
             write_u32(&w, ZK_OK);
         }

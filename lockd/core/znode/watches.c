@@ -10,7 +10,7 @@
 
 #include "paxos/base/pure.h"
 
-enum { STATE_CONNECTED = 3, NO_ZXID = -1, EVENT_HEAD = ZK_REPLY_HEAD + 3 * sizeof(int32_t) };
+enum { STATE_CONNECTED = 3, EVENT_HEAD = ZK_REPLY_HEAD + 3 * sizeof(int32_t) };
 
 /* Bits of `kinds`. */
 enum {
@@ -254,7 +254,7 @@ static void set_watches(struct service *s, struct zk_connection *c, const struct
             const enum zk_event event =
                 list <= OF_CHILDREN ? missed_event(s, list, path, q->zxid) : 0;
             if (event != 0) {
-                send_event(s, c, event, NO_ZXID, path);
+                send_event(s, c, event, ZK_NO_ZXID, path);
             } else {
                 add_watch(s, c, path, kind_of[list]);
             }

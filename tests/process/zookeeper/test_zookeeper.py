@@ -135,6 +135,42 @@ def _():
         threads.join()
 
 
+@case("a client that authenticates before it sets its watches again gets the events it has missed")
+def _():
+    with serving_cell() as cell, connect(cell.master()) as writer:
+        for replica in (cell.master(), cell.followers()[0]):
+            root = writer.ok(zk.create("/away-", kind=zk.SEQUENTIAL))
+            changed, again, new = (f"{root}/{name}" for name in ("changed", "again", "new"))
+            writer.ok(zk.multi(zk.create(changed), zk.create(again)))
+            with connect(replica) as old:
+                old.ok(zk.get_data(changed, watch=True))
+            for request in (zk.set_data(changed, b""), zk.delete(again), zk.create(again),
+                            zk.create(new)):
+                writer.ok(request)
+            with connect(replica, old.session, zxid=old.zxid) as client:
+                for secret in ("ann:1", "bob:2"):  # The Go client gives these ordinary xids.
+                    assert client.call(zk.add_auth("digest", secret)._replace(xid=None)).zxid == 0
+                client.send(zk.set_watches(client.zxid, [changed, again], [new]),
+                            zk.set_watches(client.zxid, children=[root, again, changed]))
+                assert [client.reply().zxid for _ in range(2)] == [writer.zxid] * 2
+                assert client.take_events() == [
+                    (zk.CHANGED, changed), (zk.CHANGED, again), (zk.CREATED, new),
+                    (zk.CHILDREN_CHANGED, root), (zk.CHILDREN_CHANGED, again)]
+
+
+@case("the replies to a failed authentication and to an unknown request have no zxid")
+def _():
+    with serving_cell() as cell:
+        for request, header in ((zk.add_auth("unknown", "x"), (0, zk.AUTH_FAILED)),
+                                (zk.add_auth("", "")._replace(body=b""), (0, zk.MARSHALLING)),
+                                (zk.sasl(b""), (0, zk.AUTH_FAILED)),
+                                (zk.check("/"), (-1, zk.UNIMPLEMENTED)),
+                                (zk.Request(999), (-1, zk.UNIMPLEMENTED))):
+            with connect(cell.master()) as client:
+                client.ok(zk.set_data("/", b""))
+                assert client.call(request)[:2] == header, request
+
+
 @case("`exists` and events need the right to read")
 def _():
     with serving_cell() as cell, connect(cell.master()) as ann, connect(cell.master()) as other:

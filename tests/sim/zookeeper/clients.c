@@ -2,7 +2,7 @@
  *
  * Clients that behave like ZooKeeper's Java client.  They pipeline their requests, send a ping
  * after a third of the timeout, and give a connection up after two thirds.  They register a watch
- * when its reply arrives, and set it again on each new connection.
+ * when its reply arrives, and set it again on each new connection, after they have authenticated.
  */
 #include "tests/sim/zookeeper/internal.h"
 
@@ -197,10 +197,10 @@ static void receive_handshake(struct zoo *z, struct zoo_client *c, struct reader
     c->is_connected = true;
     c->sent_us = z->world.now_us;
     trace(z, c, "accept", "connected");
+    zoo_send(z, c, ZK_AUTH, "", 0);
     if (c->watches_count > 0) {
         zoo_send(z, c, ZK_SET_WATCHES, "", 0);
     }
-    zoo_send(z, c, ZK_AUTH, "", 0);
 }
 
 static void close_session(struct zoo *z, struct zoo_client *c)
@@ -283,6 +283,9 @@ static void receive_reply(struct zoo *z, struct zoo_client *c, const struct zoo_
 {
     const enum zk_error error = (enum zk_error)(int32_t)read_u32(r);
     z->answered++;
+    if (q->type == ZK_AUTH && zxid == 0) {
+        return; /* The Go client would take any other zxid, like that of any reply. */
+    }
     check_watches(z, c, q->type, zxid);
     add_watch(c, q, error, zxid);
     if (q->type != ZK_PING || c->index % 2 == 0) { /* Some libraries ignore the zxid of a ping. */

@@ -277,9 +277,12 @@ void zoo_judge_packet(struct zoo *z, uint32_t connection, struct bytes packet)
     if (xid != k->unanswered) {
         world_fail(&z->world, "zk-order", "xid %u is answered before xid %u", xid, k->unanswered);
     }
-    judge_results(z, xid, zxid, error, packet);
     note_proof_of_life(z, k->session);
     k->unanswered = z->requests[xid].next;
+    if (z->requests[xid].type == ZK_AUTH && error == ZK_OK && zxid == 0) {
+        return; /* It shows no state. */
+    }
+    judge_results(z, xid, zxid, error, packet);
     k->zxid = zxid;
     z->shown_zxid = zxid > z->shown_zxid ? zxid : z->shown_zxid;
 }
