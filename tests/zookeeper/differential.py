@@ -7,9 +7,16 @@
 
 Each seed has a tree of its own and four clients, which use all three replicas.  In a step, one
 client sends a few pipelined requests, or changes its connection or session.  Then all clients ping,
-and so collect their events.  Every field and the order of all packets must be equal, except:
+and so collect their events.  A client that reconnects has missed changes, and sends its passwords
+and watches as a real library does; see differential_libraries.py.
 
-  - Zxids must have the same order, times must be plausible, and session ids must correspond.
+Every field, every header and the order of all packets must be equal, except:
+
+  - Each reply must have the xid of its request.
+  - A header's zxid must include the same changes, or be the same 0 or -1.  ZooKeeper also spends
+    zxids on sessions and on failed writes.
+  - Zxids in stats must have the same order, times must be plausible, and session ids must
+    correspond.
   - Whatever ZooKeeper takes from a hash table is sorted first: children, identities, and the events
     for the ephemeral nodes of a closed session.
   - differential_steps.py lists where ZooKeeper's releases differ.
@@ -55,6 +62,7 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "process"))
 sys.argv[1:] = [str(OPTIONS.build / name) for name in ("lockd/lockd", "tools/lockctl")]
 
+from differential_libraries import HABITS, SET_WATCHES, Library
 from differential_steps import SOURCES, SUPER, Call, Chooser, call, special_calls
 from harness import znodes
 from harness import zookeeper as zk
@@ -65,7 +73,7 @@ from harness.tap import wait_for
 CLOCK_SLACK_MS = 60_000
 STARTED_MS = time.time() * 1000
 CONTEXT_LINES = 12
-GET_ACL, WHO_AM_I = zk.get_acl("").code, zk.who_am_i().code
+GET_ACL, WHO_AM_I, MULTI = zk.get_acl("").code, zk.who_am_i().code, zk.multi().code
 
 
 @contextlib.contextmanager
@@ -104,17 +112,21 @@ class Side:
     def __init__(self, addresses: list[str], is_older: bool) -> None:
         self.addresses, self.is_older = itertools.cycle(addresses), is_older
         self.clients: dict[int, zk.Client] = {}  # The latest of each number, maybe disconnected.
+        self.libraries: dict[int, Library] = {}
         self.connected: set[int] = set()
         self.owners = {0: 0}  # Numbers the session ids in the order of their creation.
         self.times: dict[int, int] = {0: 0}  # Of each zxid.
-        self.zxids: list[int] = []  # Those in the stats of this step.
+        self.zxids: list[int] = []  # Those of the changes and the stats of this step.
         self.past = [0]  # The server's zxid after each step.
+        self.newest = 0  # The highest zxid in a reply.
+        self.changes: list[int] = []  # The zxids of all writes and closed sessions, in order.
+        self.announced: set[int] = set()  # The zxids in the events of this step.
 
     def connect(self, number: int, resume: bool = False, password: bytes | None = None) -> Any:
         old, how = self.clients.get(number), {}
         if resume:
             how = {"session": zk.Session(old.session.id, password or old.session.password),
-                   "zxid": old.zxid}
+                   "zxid": self.libraries[number].zxid}
         try:
             new = zk.Client(next(self.addresses), timeout_ms=100_000, source=SOURCES[number], **how)
         except zk.Expired as refusal:
@@ -123,6 +135,8 @@ class Side:
             assert old.rest() == b"", "the session's older connection got more packets"
             old.close()
         self.clients[number] = new
+        if not resume:
+            self.libraries[number] = Library(HABITS[number])
         self.connected.add(number)
         return (self.owners.setdefault(new.session.id, len(self.owners)), new.timeout_ms,
                 len(new.session.password), new.read_only, resume and new.session == old.session)
@@ -133,45 +147,78 @@ class Side:
 
     def end(self, number: int) -> Any:
         """Closes the session.  A client ignores the events that it gets meanwhile."""
-        error = self.clients[number].call(zk.close_session()).error
+        reply = self.clients[number].call(zk.close_session())
         rest = self.clients[number].rest()
         self.disconnect(number)
-        return error, rest
+        header = self.header(reply, is_change=False)
+        self.changes.append(reply.zxid)  # In lockd, only its ephemeral nodes take a zxid.
+        return header, rest
 
-    def restore_watches(self, number: int, lists: list[list[str]], age: int) -> Any:
-        """As a client that has missed the last `age` steps."""
-        zxid = self.past[max(len(self.past) - 1 - age, 0)]
-        return self.exchange(number, [call(zk.set_watches, zxid, *lists)])
+    def pretend(self, number: int, lists: list[list[str]], age: int) -> None:
+        """As if the client had these watches, and had missed the last `age` steps."""
+        self.libraries[number].pretend(self.past[max(len(self.past) - 1 - age, 0)], lists)
 
     def exchange(self, number: int, calls: list[Call]) -> list[Any]:
         """The packets up to the last reply.  ZooKeeper gets the requests one at a time, because
         it may check a write against the ACL from before a pipelined setACL."""
-        client, packets = self.clients[number], []
+        client = self.clients[number]
+        packets: list[Any] = []
         if not self.is_older:
             client.send(*(request for each in calls for request in (each.probe, each.request)
                           if request is not None))
         for each in calls:
             if self.is_older:
                 client.send(each.older)
-            probed = next_reply(client, packets) if each.probe and not self.is_older else None
-            packet = next_reply(client, packets)
-            assert probed is None or probed.error == packet.error, (each.text, probed, packet)
-            value = packet.value
-            if packet.error == zk.OK:
+            probed = self.next_reply(number, packets) if each.probe and not self.is_older else None
+            reply = self.next_reply(number, packets)
+            assert probed is None or probed[:2] == reply[:2], (each.text, probed, reply)
+            self.libraries[number].on_reply(each, reply)
+            value, is_change = reply.value, each.writes and reply.error == zk.OK
+            if is_change and each.request.code == MULTI:
+                is_change = all(error == zk.OK for error, _ in value)
+            header = self.header(reply, is_change)
+            if reply.error == zk.OK:
                 value = each.adapt(value) if self.is_older else each.adapt_newer(value)
-                value = self.comparable(sort_lists(each.request.code, value), packet.zxid)
-            packets.append(("reply", packet.error, value))
-        if packet.error == zk.AUTH_FAILED:
-            packets.append(client.rest())
-            self.disconnect(number)
+                value = self.comparable(sort_lists(each.request.code, value), reply.zxid)
+            packets.append(("reply", header, value))
+            if reply.error in (zk.AUTH_FAILED, zk.UNIMPLEMENTED):
+                packets.append(client.rest())
+                self.disconnect(number)
         return packets
 
+    def next_reply(self, number: int, packets: list[Any]) -> zk.Reply:
+        """Appends the events before it to `packets`."""
+        client = self.clients[number]
+        seen, restores = client.zxid, client.due[0][1] in SET_WATCHES
+        while isinstance(packet := client.receive(), zk.Event):
+            if restores or (self.is_older and packet.zxid == -1):
+                assert packet.zxid == -1, f"{packet} was missed, but has a zxid"
+            else:
+                assert packet.zxid > seen, f"{packet} follows the zxid {seen}"
+                self.announced.add(packet.zxid)
+            self.libraries[number].on_event(packet)
+            packets.append(("event", packet.kind, packet.path))
+        return packet
+
+    def header(self, reply: zk.Reply, is_change: bool) -> str:
+        """The error, and the zxid in terms of the changes that both servers have made."""
+        if reply.zxid <= 0:
+            return f"error {reply.error}, zxid {reply.zxid}"
+        assert reply.zxid >= self.newest + is_change, f"{reply[:2]} follows the zxid {self.newest}"
+        self.newest = reply.zxid
+        if is_change:
+            self.changes.append(reply.zxid)
+            self.zxids.append(reply.zxid)
+        return f"error {reply.error}, the zxid after change {len(self.changes)}"
+
     def collect_events(self) -> dict[int, list[Any]]:
-        events = {number: self.exchange(number, [call(zk.ping)])[:-1]
-                  for number in sorted(self.connected)}
-        if self.connected:
-            self.past.append(self.clients[min(self.connected)].zxid)
-        return events
+        packets = {number: self.exchange(number, [call(zk.ping)])
+                   for number in sorted(self.connected)}
+        unknown = self.announced.difference(self.changes)
+        assert not unknown, f"events have the zxids {unknown}, which no change has"
+        self.announced.clear()
+        self.past.append(self.newest)
+        return packets
 
     def comparable(self, value: Any, zxid: int) -> Any:
         """Checks the zxids, times and owners of the stats in a reply, and takes them out."""
@@ -189,16 +236,6 @@ class Side:
         if isinstance(value, (list, tuple)):
             return [self.comparable(part, zxid) for part in value]
         return value
-
-
-def next_reply(client: zk.Client, packets: list[Any]) -> zk.Reply:
-    """Appends the events before it to `packets`."""
-    seen, is_auth = client.zxid, client.due[0][0] == zk.AUTH_XID
-    while isinstance(packet := client.receive(), zk.Event):
-        assert packet.zxid == -1 or packet.zxid > seen, f"{packet} follows the zxid {seen}"
-        packets.append(("event", packet.kind, packet.path))
-    assert packet.zxid >= seen or is_auth, f"the zxid {packet.zxid} follows {seen}"
-    return packet
 
 
 def sort_lists(code: int, value: Any) -> Any:
@@ -242,6 +279,12 @@ class Comparison:
         self.both(f"client {number}: {'; '.join(each.text for each in calls)}",
                   lambda side: side.exchange(number, list(calls)))
 
+    def restore(self, number: int, make: Callable[[Library], list[Call]]) -> None:
+        """The calls differ between the sides in their zxids.  The text has ZooKeeper's."""
+        text = "; ".join(each.text for each in make(self.sides[0].libraries[number]))
+        self.both(f"client {number}: {text or 'nothing'}",
+                  lambda side: side.exchange(number, make(side.libraries[number])))
+
     def connect(self, number: int) -> None:
         self.both(f"client {number} opens a session", lambda side: side.connect(number))
 
@@ -280,24 +323,44 @@ def list_tree(client: zk.Client, root: str) -> dict[str, zk.Stat]:
     return nodes
 
 
+def change_watched(comparison: Comparison, chooser: Chooser, number: int) -> None:
+    """Lets another client change what this one watches."""
+    side = comparison.sides[0]
+    if others := sorted(side.connected - {number}):
+        watched = sorted(path for _, path in side.libraries[number].watches)
+        comparison.send(chooser.pick(*others), *chooser.change(watched))
+
+
 def reconnect(comparison: Comparison, chooser: Chooser, number: int) -> None:
-    if number not in comparison.sides[0].connected and chooser.chance(0.2):
-        comparison.both(f"client {number} has a wrong password",
-                        lambda side: side.connect(number, resume=True, password=b"x" * 16))
+    if number not in comparison.sides[0].connected:
+        for _ in range(chooser.pick(0, 1, 3)):
+            change_watched(comparison, chooser, number)
+        if chooser.chance(0.2):
+            comparison.both(f"client {number} has a wrong password",
+                            lambda side: side.connect(number, resume=True, password=b"x" * 16))
+    if chooser.chance(0.3):
+        lists, age = chooser.watch_lists(number), chooser.pick(0, 3, 10, 30, 100)
+        comparison.both(f"client {number} has other watches, as of {age} steps ago",
+                        lambda side: side.pretend(number, lists, age))
     comparison.both(f"client {number} reconnects", lambda side: side.connect(number, resume=True))
+    batch = chooser.pick(1, 3, 1000)
     if number not in comparison.sides[0].connected:
         comparison.connect(number)
-        return
-    lists, age = chooser.watch_lists(number), chooser.pick(0, 3, 10, 30, 100)
-    comparison.both(f"client {number}: set_watches{tuple(lists)} as of {age} steps ago",
-                    lambda side: side.restore_watches(number, lists, age))
+        if chooser.chance(0.5):
+            comparison.send(number, chooser.authenticate())
+    elif HABITS[number].awaits_auth:
+        comparison.restore(number, Library.auth_calls)
+        change_watched(comparison, chooser, number)
+        comparison.restore(number, lambda library: library.watch_calls(batch))
+    else:
+        comparison.restore(number, lambda library: library.first_calls(batch))
 
 
 def take_step(comparison: Comparison, chooser: Chooser) -> None:
     number = chooser.random.randrange(len(SOURCES))
     if number not in comparison.sides[0].connected or chooser.chance(0.01):
         reconnect(comparison, chooser, number)
-    elif chooser.chance(0.03):
+    elif chooser.chance(0.05):
         comparison.both(f"client {number} disconnects", lambda side: side.disconnect(number))
     elif chooser.chance(0.015):
         comparison.both(f"client {number} closes its session", lambda side: side.end(number))
@@ -322,7 +385,7 @@ def compare_seed(comparison: Comparison, seed: int) -> None:
                 chooser.nodes = list_tree(lister, chooser.root)
             take_step(comparison, chooser)
         nodes = list_tree(lister, chooser.root)
-    if 0 not in comparison.sides[0].connected:
+    while 0 not in comparison.sides[0].connected:
         reconnect(comparison, chooser, 0)
     comparison.send(0, call(zk.add_auth, "digest", SUPER))
     for path in nodes:
@@ -341,6 +404,11 @@ def compare_special(comparison: Comparison) -> None:
     comparison.connect(0)
     for each in special_calls():
         comparison.send(0, each)
+    for each in (call(zk.Request, 999), call(zk.add_auth, "unknown", "x")):
+        comparison.send(0, each)
+        comparison.connect(0)
+    # Without a configuration for SASL, ZooKeeper reports success and does nothing.
+    comparison.both("the zxid of sasl", lambda side: side.clients[0].call(zk.sasl(b"")).zxid)
 
 
 def passes(name: str, comparison: Comparison, compare: Callable[..., None], *arguments: Any

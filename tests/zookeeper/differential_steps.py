@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """differential_steps.py -- the requests that differential.py sends to both servers.
 
-lockd behaves like ZooKeeper 3.9.4, but Debian has 3.8.0.  These are all the differences that
+lockd behaves like ZooKeeper 3.9.4, but Debian 12 has 3.8.0.  These are all the differences that
 concern a client, and how the steps deal with them.  The process tests check the rest of each.
+Debian 13's release 3.9.3 gets the same requests as 3.8.0.
 
     In 3.9.4                                  Here
     ----------------------------------------  ---------------------------------------------------
@@ -16,7 +17,9 @@ concern a client, and how the steps deal with them.  The process tests check the
     checkWatches ignores the watches of       Only lockd gets it, just before a removeWatches,
     other sessions.                           and must return the same error for both.
     create2 in a multi returns a stat.        Only the paths are compared.
-    An event has a zxid.                      It is checked against the replies of its own server.
+    An event has a zxid.                      It must be that of a change on its own server.
+
+A multi has no null ACL.  3.9.3 calls that malformed, while 3.8.0 and lockd report an invalid ACL.
 
 Both servers delete an emptied container whenever they choose.  So a container here either never
 gets a child, or keeps one.  For the same reason, a time to live is at least a day.
@@ -25,6 +28,7 @@ gets a child, or keeps one.  For the same reason, a time to live is at least a d
 from __future__ import annotations
 
 import dataclasses
+import functools
 import random
 from typing import Any, Callable, Iterator
 
@@ -34,6 +38,8 @@ SUPER = "super:secret"
 USERS = ("ann:1", "bob:2", "ann:other", "zoë:a:b", "nobody")
 SOURCES = ("127.0.0.1", "127.0.0.2", "127.0.1.3", "127.0.0.1")  # One for each client.
 DAY_MS, TTL_MS_MAX = 86_400_000, (1 << 40) - 1
+WRITES = (zk.create, zk.create2, zk.create_container, zk.create_ttl, zk.delete, zk.set_data,
+          zk.set_acl)
 
 NAMES = ("a", "b", "c", "a.b", "ü €", "n" * 300)
 BAD_ENDS = ("/", "//a", "/.", "/..", "/./a", "/a\0", "/\x01", "/\x7f", "/\x9f", "/\ue000",
@@ -56,6 +62,7 @@ class Call:
     adapt: Callable[[Any], Any] = lambda value: value  # For the value that `older` returns.
     adapt_newer: Callable[[Any], Any] = lambda value: value
     probe: zk.Request | None = None  # Precedes `request`, and must get the same error.
+    writes: bool = False  # It changes the tree if it succeeds.
 
 
 def call(function: Callable[..., zk.Request], *arguments: Any) -> Call:
@@ -65,19 +72,21 @@ def call(function: Callable[..., zk.Request], *arguments: Any) -> Call:
         return repr(argument).replace(NAMES[-1], "n...n")
 
     request = function(*arguments)
-    return Call(f"{function.__name__}({', '.join(map(shown, arguments))})", request, request)
+    return Call(f"{function.__name__}({', '.join(map(shown, arguments))})", request, request,
+                writes=function in WRITES)
 
 
 def several(function: Callable[..., zk.Request], *parts: Call) -> Call:
     """A multi or a multi_read."""
 
     def without_stats(results: list[tuple[int, Any]]) -> list[tuple[int, Any]]:
-        return [(error, value[0] if value and part.text.startswith("create2") else value)
-                for part, (error, value) in zip(parts, results, strict=True)]
+        return [(error, value[0] if isinstance(value, tuple) and part.text.startswith("create2")
+                 else value) for part, (error, value) in zip(parts, results, strict=True)]
 
     request = function(*(part.request for part in parts))
     return Call(f"{function.__name__}({', '.join(part.text for part in parts)})", request, request,
-                adapt_newer=without_stats)
+                adapt=without_stats, adapt_newer=without_stats,
+                writes=any(part.writes for part in parts))
 
 
 def special_calls() -> Iterator[Call]:
@@ -109,6 +118,9 @@ def special_calls() -> Iterator[Call]:
     yield several(zk.multi_read)
     for function in (zk.get_data, zk.get_children2, zk.count_descendants):
         yield call(function, "/")
+    yield call(zk.reconfig, "server.1=a:1:2")
+    for whole in (zk.get_data("/large"), zk.set_data("/large", b"")):
+        yield call(zk.Request, whole.code, whole.body[:-1])
 
 
 class Chooser:
@@ -177,8 +189,9 @@ class Chooser:
 
     # ---------------------------------------------------------------- calls
 
-    def create(self) -> Call:
+    def create(self, in_multi: bool = False) -> Call:
         path, data, acl = self.spoiled(self.new_path()), self.data(), self.acl()
+        acl = () if acl is None and in_multi else acl
         if self.chance(0.07):
             return call(zk.create_container, self.parent() + "/box", data, acl)
         if self.chance(0.12):
@@ -209,9 +222,10 @@ class Chooser:
             path = self.parent() + "/full"
             return several(zk.multi, call(zk.create_container, path),
                            call(zk.create, path + "/kept"))
+        create = functools.partial(self.create, in_multi=True)
         while True:
             made = several(zk.multi, *(
-                self.pick(self.create, self.create, self.delete, self.set_data, self.check)()
+                self.pick(create, create, self.delete, self.set_data, self.check)()
                 for _ in range(self.pick(1, 2, 2, 3, 5))))
             if len(made.request.body) < 1_000_000:
                 return made
@@ -262,6 +276,16 @@ class Chooser:
         grow = [self.create] * (4 if len(self.nodes) < 15 else 1)
         return self.pick(*grow, self.delete, self.delete, self.set_data, self.set_data, self.multi,
                          self.multi, self.set_acl, self.multi_read, self.inquire, self.inquire)()
+
+    def change(self, watched: list[str]) -> list[Call]:
+        """Writes that trigger a watch, or that undo each other."""
+        path = self.pick(*[path for path in watched if path != self.root] or [self.path()])
+        create, delete = call(zk.create, path), call(zk.delete, path)
+        child = [call(function, path + "/brief") for function in (zk.create, zk.delete)]
+        if path.endswith("/box"):
+            return [call(zk.set_data, path, b"")]
+        return self.pick([call(zk.set_data, path, b"")], [create], [delete], [delete, create],
+                         [create, delete], [several(zk.multi, delete, create)], child)
 
     def authenticate(self) -> Call:
         if self.chance(0.1):
