@@ -68,6 +68,7 @@ static void report(struct engine_channel *c, struct engine *e, enum connection_s
         char why[CONNECTION_WHY_MAX];
         memcpy(why, c->connection.why, sizeof why);
         c->shared->fault = c->connection.fault;
+        c->shared->unroutable = c->connection.unroutable;
         if (c->shared->advice != NULL) {
             strncat(why, c->shared->advice(c->shared->fault), sizeof why - strlen(why) - 1);
         }

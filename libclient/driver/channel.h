@@ -21,6 +21,7 @@ struct channel_shared {
     /* See client_tls_fault() and client_set_tls_advice(). */
     enum tls_fault fault;
     const char *(*advice)(enum tls_fault fault);
+    bool unroutable; /* See client_is_unroutable(). */
     char input[CONNECTION_INPUT];
 };
 

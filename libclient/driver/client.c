@@ -458,6 +458,16 @@ bool client_is_refused(struct lockd_client *client)
     return CLIENT_READ(client, engine_is_refused(client->engine), /* if_forked= */ false);
 }
 
+bool client_was_turned_away(struct lockd_client *client)
+{
+    return CLIENT_READ(client, engine_was_turned_away(client->engine), /* if_forked= */ false);
+}
+
+bool client_is_unroutable(struct lockd_client *client)
+{
+    return CLIENT_READ(client, client->driver.shared.unroutable, /* if_forked= */ false);
+}
+
 enum tls_fault client_tls_fault(struct lockd_client *client)
 {
     return CLIENT_READ(client, client->driver.shared.fault, /* if_forked= */ TLS_FAULT_NONE);

@@ -162,7 +162,9 @@ static bool try_address(struct connection *c, const struct sockaddr *address, so
     }
     /* Send small requests at once.  Fails on a local socket, which doesn't need it. */
     (void)setsockopt(c->socket, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
-    if ((connect(c->socket, address, size) != 0 && errno != EINPROGRESS) ||
+    const int error = connect(c->socket, address, size) == 0 ? 0 : errno;
+    c->unroutable = c->unroutable && error == ENETUNREACH;
+    if ((error != 0 && error != EINPROGRESS) ||
         !connection_watch(c->epoll, c->socket, /* write= */ true)) {
         c->refused = address->sa_family == AF_UNIX && errno == EACCES;
         snprintf(c->why, sizeof c->why, "%s%s", strerror(errno),
@@ -201,6 +203,7 @@ static void try_next(struct connection *c)
 static void use_addresses(struct connection *c, struct addrinfo *list)
 {
     c->addresses = c->next_address = list;
+    c->unroutable = list != NULL;
     try_next(c);
 }
 
@@ -215,7 +218,7 @@ void connection_begin(struct connection *c, const char *address)
     }
     c->state = CONNECTION_OPENING;
     c->why[0] = c->host[0] = 0;
-    c->refused = false;
+    c->refused = c->unroutable = false;
     c->fault = TLS_FAULT_NONE;
     if (strncmp(address, ENGINE_LOCAL, sizeof ENGINE_LOCAL - 1) == 0) {
         try_local(c, address + sizeof ENGINE_LOCAL - 1);

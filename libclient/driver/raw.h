@@ -24,6 +24,12 @@ enum lockd_rc client_send_raw(struct lockd_client *client, const struct wire_req
 /* See engine_is_refused().  The client need not be raw. */
 bool client_is_refused(struct lockd_client *client);
 
+/* See engine_was_turned_away().  Takes any client. */
+bool client_was_turned_away(struct lockd_client *client);
+
+/* Whether the connection that ended last had no route from this machine.  Takes any client. */
+bool client_is_unroutable(struct lockd_client *client);
+
 /* How TLS failed on the connection that ended last, or TLS_FAULT_NONE.  Takes any client. */
 enum tls_fault client_tls_fault(struct lockd_client *client);
 

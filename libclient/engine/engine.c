@@ -453,6 +453,7 @@ bool engine_event(struct engine *e, struct engine_event *ret_event)
 
 void engine_note_trouble(struct engine *e, const char *why)
 {
+    e->trouble_is_reply = false;
     /* A failure at the master's address must not hide why no follower forwards. */
     const char *refusal = e->link.forwarding.refusal;
     JOIN(e->trouble, endpoints_address(&e->endpoints), ": ", why,
@@ -503,6 +504,11 @@ const char *engine_last_error(const struct engine *e)
 {
     const char *trouble = e->group != NULL ? group_trouble(e) : NULL;
     return trouble != NULL ? trouble : e->trouble;
+}
+
+bool engine_was_turned_away(const struct engine *e)
+{
+    return e->trouble[0] != 0 && e->trouble_is_reply;
 }
 
 bool engine_is_refused(const struct engine *e)

@@ -375,6 +375,10 @@ struct engine *engine_of_observer(const struct lockd_observer *observer);
 /* Why the engine last failed to reach a master; "": no failure. */
 const char *engine_last_error(const struct engine *e);
 
+/* Whether that failure was the response of a running server: it has too many connections, or its
+ * port isn't for clients. */
+bool engine_was_turned_away(const struct engine *e);
+
 /* Whether the last attempt at each endpoint ended with engine_refused(); or, except for
  * ENGINE_ORDINARY, at a follower from which this client can't get to the master. */
 bool engine_is_refused(const struct engine *e);

@@ -88,6 +88,7 @@ static void on_notification(struct engine *e, uint64_t now_ms, struct wire_text 
         link_leave(e, now_ms,
                    foreign ? "it doesn't speak lockd's protocol for clients; check the port"
                            : detail);
+        e->trouble_is_reply = true;
     } else if (n.notice == WIRE_CLIENT_LEAVE && e->config.use != ENGINE_RAW_REPLICA) {
         link_dismissed(e, now_ms);
     } else if (engine_is_raw(e)) {
@@ -117,6 +118,7 @@ static void on_refusal(struct engine *e, uint64_t now_ms, struct wire_text line)
             link_leave(e, now_ms, why);
         }
     }
+    e->trouble_is_reply = true;
     wire_memory_reset(&e->memory);
 }
 

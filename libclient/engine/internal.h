@@ -254,6 +254,7 @@ struct engine {
     struct engine *subengines[ENGINE_SUBENGINES_MAX];
     struct list caching[ENGINE_CACHING_CHAINS]; /* Sessions with a cache, by id. */
     char trouble[ENGINE_ERROR_TEXT_MAX];
+    bool trouble_is_reply;      /* See engine_was_turned_away(). */
     char cell[ENGINE_CELL_MAX]; /* Name of the cell found first; "": none yet. */
 };
 

@@ -244,6 +244,7 @@ static void summarise(struct health *h, const struct health_group *group)
             h->verdict = verdict;
         }
     }
+    h->is_unconfirmed = h->verdict == HEALTH_UNKNOWN;
 }
 
 bool health_judge_group(struct health *h, const struct health_group *group)

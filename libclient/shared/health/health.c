@@ -20,6 +20,7 @@ void health_begin(struct health *h, enum health_verdict verdict, const char *for
 {
     h->verdict = verdict;
     h->count = h->group_count = 0;
+    h->is_unconfirmed = verdict == HEALTH_UNKNOWN;
     h->failed = false;
     va_list arguments;
     va_start(arguments, format);

@@ -32,11 +32,11 @@ enum health_verdict {
     /* The cell works, but survives fewer failures than its size allows, or refuses writes that
      * need space, or was restored and grants no locks or serves no names yet. */
     HEALTH_WEAK,
-    HEALTH_DOWN,      /* The replicas report that no master serves. */
+    HEALTH_DOWN,      /* No master serves, and nothing suggests that the client is at fault. */
     HEALTH_FORMING,   /* This replica awaits the others of a new cell. */
     HEALTH_FOLLOWER,  /* This replica follows a master, whose status has the details. */
     HEALTH_NO_MASTER, /* This replica knows no master that serves.  Others may. */
-    HEALTH_UNKNOWN,   /* The client hasn't received what it needs for a verdict. */
+    HEALTH_UNKNOWN,   /* The client is refused or cut off, so the cell may be healthy. */
 };
 
 /* A problem, or a step that is under way. */
@@ -56,6 +56,8 @@ struct health {
     struct health_finding *findings; /* malloc'ed. */
     uint32_t count, capacity;
     uint32_t group_count; /* In a cell's verdict: the first findings, which concern its group. */
+    /* No replica has confirmed the verdict: it is HEALTH_UNKNOWN, or no replica has answered. */
+    bool is_unconfirmed;
     bool failed; /* Findings are missing, because an allocation failed. */
 };
 
@@ -67,6 +69,7 @@ struct health_answer {
     const char *trouble; /* Why there is no status, or why the status is withheld. */
     const char *advice;  /* The next step, as a continuation of `trouble`; may be NULL. */
     bool refused;       /* The replica runs, but it and the client don't accept each other. */
+    bool unroutable;    /* The client's machine has no route to the endpoint. */
     bool duplicate; /* An earlier endpoint leads to the same replica. */
     bool foreign;   /* The replica and the master belong to different cells. */
 };

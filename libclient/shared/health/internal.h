@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-/* Thresholds for findings.  None of them affects the verdict of a cell. */
+/* Thresholds for findings.  None of them affects the verdict of a cell that has a master. */
 enum {
     SILENT_MS = 3000,     /* Members send several messages a second. */
     NOT_COUNTED_MS = 500, /* The default master lease: `survives` leaves out members that have

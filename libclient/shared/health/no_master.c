@@ -2,8 +2,9 @@
  *
  * no_master.c -- judges a cell without the master's status: is it down, or is that unknown?
  *
- * An operator who reads "down" may run `lockd recover`, which splits a cell that still serves.
- * So only the replicas' own reports lead to this verdict, and never a failure of the client.
+ * Monitors page on "down", so "unknown" needs evidence that the fault is on the client's side.
+ * But `lockd recover` splits a cell that still serves, so only the replicas' own reports lead to
+ * that advice.
  */
 #include "libclient/shared/health/internal.h"
 
@@ -16,6 +17,7 @@ struct evidence {
     uint32_t forming;  /* Replicas of a new cell that has never served. */
     uint32_t voters;   /* Voters in the longest list of members. */
     uint32_t voters_answered;
+    bool has_route; /* To any endpoint. */
     /* A replica that follows a master which hasn't answered; or NULL. */
     const struct wire_status *follower;
     /* The first endpoint that refused the client; or NULL. */
@@ -40,6 +42,17 @@ static bool is_voter(const struct wire_status *status)
         }
     }
     return false;
+}
+
+/* A voter stops naming a silent master when its lease ends, but a read replica never does. */
+static bool follows_master(const struct wire_status *status)
+{
+    for (uint32_t i = 0; i < status->members_count; i++) {
+        if (status->members[i].id == status->master) {
+            return is_voter(status) || status->members[i].heard_ms_ago < SILENT_MS;
+        }
+    }
+    return status->master != 0;
 }
 
 /* Whether the endpoint is the port of a replica that has answered at its local socket. */
@@ -68,6 +81,7 @@ static struct evidence gather(const struct health_answer *answers, size_t count)
             !has_answered_elsewhere(answers[i].endpoint, answers, count)) {
             e.refusal = &answers[i];
         }
+        e.has_route = e.has_route || !answers[i].unroutable;
         if (status == NULL || answers[i].duplicate) {
             continue;
         }
@@ -76,7 +90,7 @@ static struct evidence gather(const struct health_answer *answers, size_t count)
         e.forming += wire_is_forming(status);
         e.voters = voters > e.voters ? voters : e.voters;
         e.voters_answered += is_voter(status);
-        if (status->master != 0 && !has_answered(status->master, answers, count)) {
+        if (follows_master(status) && !has_answered(status->master, answers, count)) {
             e.follower = status;
         }
     }
@@ -109,11 +123,17 @@ static void judge(struct health *h, const struct evidence *e, const struct healt
         health_begin(h, HEALTH_UNKNOWN,
                      "the cell may be healthy, but this client is refused at %s: %s%s",
                      e->refusal->endpoint, e->refusal->trouble, advice_of(e->refusal));
-    } else if (e->answered == 0) {
+    } else if (!e->has_route) {
         health_begin(h, HEALTH_UNKNOWN,
-                     "no replica answers this client; check the endpoints and the network, and "
-                     "on the replicas' machines whether they are running%s",
+                     "the cell may be healthy, but this machine has no route to any endpoint; "
+                     "check the endpoints and its network, or ask from another machine");
+    } else if (e->answered == 0) {
+        health_begin(h, HEALTH_DOWN,
+                     "no replica answers this client; check on the replicas' machines whether "
+                     "they are running; if so, the cell may still serve: check the endpoints and "
+                     "the network%s",
                      advice_of(first));
+        h->is_unconfirmed = true;
     } else if (e->forming == e->answered) {
         health_begin(h, HEALTH_DOWN,
                      "the cell is new, and serves once all its replicas run; if they all run, "

@@ -191,7 +191,7 @@ def _() -> None:
         terminal.wait_for("refused")
         last = next(r for r in cell.replicas if r not in (first, second))
         last.kill()
-        terminal.wait_for("unknown: no replica answers")
+        terminal.wait_for("down: no replica answers")
         for replica in cell.replicas:
             replica.start()
         terminal.wait_for("healthy", seconds=30)
@@ -236,7 +236,7 @@ def _() -> None:
             assert terminal.pages == 0 and terminal.has_echo()
             terminal.type("\x03")
         gone = cell.lockctl("--timeout", "1s", "top", "--once", endpoints=f"{cell.host}:1")
-        assert gone.returncode == 69 and b"unknown: " in gone.stdout, gone
+        assert gone.returncode == 69 and b"down: " in gone.stdout, gone
 
 
 if __name__ == "__main__":

@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """A client that isn't let in, or reaches only a follower, gets the true reason from every command,
-and no verdict about the cell."""
+and no verdict about the cell.  A cell that doesn't answer is down."""
 
 import json
 import socket
+from contextlib import ExitStack, suppress
+from functools import partial
 
 from harness import protection
 from harness.cell import FIRM, LOCKCTL, Cell, shared_cell
@@ -11,7 +13,8 @@ from harness.certificates import Authority
 from harness.group import Group
 from harness.outcome import fails, ok
 from harness.programs import run
-from harness.tap import case, main
+from harness.rpc import Closed, RpcError
+from harness.tap import Skip, case, main, wait_for
 
 UNAVAILABLE, DENIED = 69, 77
 # With this timeout, a command that waits for it hangs.
@@ -25,16 +28,20 @@ def ask(endpoints, identity, *arguments):
     return run(LOCKCTL, "--endpoints", endpoints, *arguments, identity=identity)
 
 
-def unknown(endpoints, identity, *words):
-    """Checks the verdict in text and JSON."""
-    done = ask(endpoints, identity, "health")
+def unconfirmed(verdict, lockctl, *words):
+    """Checks a verdict that no replica has confirmed, in text and JSON."""
+    done = lockctl("health")
     text = done.stdout.decode()
-    assert done.returncode == 2 and text.startswith("unknown: ") and "recover" not in text, done
+    assert done.returncode == 2 and text.startswith(f"{verdict}: ") and "recover" not in text, done
     assert all(word in text for word in words), (words, text)
-    done = ask(endpoints, identity, "-o", "json", "health")
+    done = lockctl("-o", "json", "health")
     result = json.loads(done.stdout)
-    assert done.returncode == 2 and result["health"] == "unknown", done
+    assert done.returncode == 2 and result["health"] == verdict, done
     assert result["reason"] in result["problems"][0]["problem"] and "survives" not in result, result
+
+
+def unknown(endpoints, identity, *words):
+    unconfirmed("unknown", partial(ask, endpoints, identity), *words)
 
 
 def only_ca():
@@ -63,10 +70,52 @@ def _():
         unknown(cell.endpoints, {**user, "LOCKD_CERT": files["cert"], "LOCKD_KEY": files["key"]},
                 "certificate")
         unknown(cell.endpoints, {**user, "LOCKD_TLS_NAME": "other"}, "not for other", "--tls-name")
-        unknown(f"{cell.host}:1", user, "no replica answers", "Connection refused")
         master = cell.master()
         unknown(cell.followers()[0].local, {}, f"replica {master.number} at {master.client}")
         ok(master.lockctl("health"))
+
+
+@case("health: a cell whose replicas all hang or are dead is down")
+def _():
+    with Cell(**FIRM) as cell:
+        cell.start()
+        hurried = partial(cell.lockctl, "--timeout", "300ms")
+        for replica in cell.replicas:
+            replica.pause()
+        unconfirmed("down", hurried, "no replica answers")
+        cell.replicas[0].kill()
+        unconfirmed("down", hurried, "no replica answers")
+        for replica in cell.replicas[1:]:
+            replica.kill()
+        unconfirmed("down", cell.lockctl, "Connection refused", "may still serve")
+        unconfirmed("down", cell.replicas[0].lockctl, "Connection refused")
+        unconfirmed("down", partial(ask, f"unix:{cell.folder}/gone.sock", {}), "No such file")
+        assert cell.lockctl("health", "--group").stdout.startswith(b"down: ")
+        assert "no replica" in json.loads(cell.lockctl("-o", "json", "status").stdout)["unknown"]
+
+
+@case("health: a replica with too many connections isn't down")
+def _():
+    with Cell(count=1, plain=True, clients_max=8) as cell, ExitStack() as stack:
+        master = cell.start()
+
+        def refused():
+            with suppress(Closed, OSError, RpcError):  # A silent connection would make room.
+                stack.enter_context(master.connect()).call("cell.status")
+            text = cell.lockctl("health").stdout.decode()
+            return "too many connections" in text and text
+
+        assert wait_for("the limit", refused).startswith("unknown: ")
+
+
+@case("health: a client without a network doesn't call the cell down")
+def _():
+    isolated = ("unshare", "--net", "--map-root-user")
+    if run(*isolated, "true").returncode != 0:
+        raise Skip("needs a network namespace")
+    with shared_cell(**FIRM) as cell:
+        unconfirmed("unknown", partial(run, *isolated, LOCKCTL, "--endpoints", cell.endpoints),
+                    "no route")
 
 
 @case("the status in JSON tells a refused certificate from other errors")

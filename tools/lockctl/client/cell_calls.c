@@ -25,7 +25,7 @@ struct target {
     enum { IDLE, BUSY, OVER } state;
     enum operation method;
     enum lockd_rc rc;
-    bool refused;
+    bool refused, turned_away, unroutable;
     bool is_relay, is_forwarded;
     enum tls_fault fault; /* Of the last request, if that got no reply. */
     struct wire_buffer line;
@@ -214,6 +214,8 @@ static void on_done(void *context, const struct lockd_answer *answer)
         const bool named = own > 0 && strncmp(trouble, t->address, own) == 0;
         snprintf(t->trouble, sizeof t->trouble, "%s", trouble + (named ? own + 2 : 0));
         t->refused = client_is_refused(t->client);
+        t->turned_away = client_was_turned_away(t->client);
+        t->unroutable = client_is_unroutable(t->client);
         t->fault = t->refused ? client_tls_fault(t->client) : TLS_FAULT_NONE;
     }
 }
@@ -290,6 +292,7 @@ void cell_begin(struct cell *c, size_t endpoint, const struct wire_request *requ
     t->method = request->method;
     t->line.size = 0;
     t->trouble[0] = 0;
+    t->turned_away = t->unroutable = false;
     t->fault = TLS_FAULT_NONE;
     enum lockd_rc rc = t->client != NULL ? LOCKD_OK : make_client(c, endpoint);
     if (rc == LOCKD_OK) {
@@ -416,6 +419,16 @@ const char *cell_trouble(const struct cell *c, size_t endpoint)
 bool cell_is_refused(const struct cell *c, size_t endpoint)
 {
     return c->targets[endpoint].refused;
+}
+
+bool cell_was_turned_away(const struct cell *c, size_t endpoint)
+{
+    return c->targets[endpoint].turned_away;
+}
+
+bool cell_is_unroutable(const struct cell *c, size_t endpoint)
+{
+    return c->targets[endpoint].unroutable;
 }
 
 const char *cell_tls_advice(const struct cell *c, size_t endpoint)

@@ -85,6 +85,12 @@ const char *cell_trouble(const struct cell *c, size_t endpoint);
 /* Is the reason one that a retry doesn't remove, such as a certificate? */
 bool cell_is_refused(const struct cell *c, size_t endpoint);
 
+/* Is the reason a response, such as "too many connections", which shows that a server runs? */
+bool cell_was_turned_away(const struct cell *c, size_t endpoint);
+
+/* Is the reason that this machine has no route to the endpoint? */
+bool cell_is_unroutable(const struct cell *c, size_t endpoint);
+
 /* If TLS failed at an endpoint: the options that would help, as the end of a message that begins
  * with "; ", and otherwise "".  The trouble of CELL_MASTER already includes this advice. */
 const char *cell_tls_advice(const struct cell *c, size_t endpoint);

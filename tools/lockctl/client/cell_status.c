@@ -375,7 +375,9 @@ void cell_status_judge(const struct cell_status *s, const struct cell *cell,
             .trouble = view->trouble,
             .advice =
                 endpoint_advice(ctl, withheld ? identity_advice(ctl) : cell_tls_advice(cell, i)),
-            .refused = !view->answered && (view->line.size > 0 || cell_is_refused(cell, i)),
+            .refused = !view->answered && (view->line.size > 0 || cell_is_refused(cell, i) ||
+                                           cell_was_turned_away(cell, i)),
+            .unroutable = cell_is_unroutable(cell, i),
             .duplicate = view->duplicate,
             .foreign = view->answered && cell_status_is_foreign(s->master, view->status)};
     }

@@ -36,7 +36,7 @@ static json_t *cell_json(const struct health *health, const struct wire_status *
 {
     json_t *object = json_pack("{s:s}", "health", health_word(health->verdict));
     json_t *problems = json_array();
-    if (health->verdict == HEALTH_UNKNOWN) {
+    if (health->is_unconfirmed) {
         set_text(object, "reason", health->summary);
     }
     if (master != NULL && health->verdict != HEALTH_UNKNOWN) {
@@ -124,7 +124,7 @@ static void print_group(const struct survey_sample *sample)
 
 static enum exit_code show_unreadable(const struct lockctl *ctl, const char *trouble)
 {
-    struct health health = {.verdict = HEALTH_UNKNOWN};
+    struct health health = {.verdict = HEALTH_UNKNOWN, .is_unconfirmed = true};
     snprintf(health.summary, sizeof health.summary, "this client can't read the group's map at %s",
              trouble);
     if (ctl->output == OUTPUT_JSON) {
@@ -221,7 +221,7 @@ const struct command health_command = {
     .summary = "Check whether the cell has its full fault tolerance.",
     .text = "Also prints what is wrong.\n",
     .notes = "Exit status: 0 healthy; 1 the cell works, but tolerates fewer failures than its\n"
-             "size allows, refuses writes, or grants no locks yet; 2 no master is serving\n"
-             "(down), or this client can't tell (unknown).\n"
+             "size allows, refuses writes, or grants no locks yet; 2 no master answers\n"
+             "(down), or this client is refused or cut off (unknown).\n"
              "With --group: 1 also for unfinished changes and moves, old reservations, broken\n"
              "links and differing copies; 2 if any cell serves no names, or is unknown.\n"};

@@ -219,7 +219,7 @@ static enum exit_code print_json(struct admin_request *a, const struct health *h
     json_t *master = s->master != NULL ? json_of(&s->views[s->master_endpoint]) : json_null();
     json_t *root = json_pack("{s:b, s:o, s:o}", "serving", s->master != NULL, "master", master,
                              "replicas", replicas);
-    if (health->verdict == HEALTH_UNKNOWN) {
+    if (health->is_unconfirmed) {
         json_object_set_new(root, "unknown", json_string(health->summary));
     }
     json_t *reservations = reservations_json(a);
@@ -256,7 +256,7 @@ static enum exit_code show(struct admin_request *a)
         }
     }
     fflush(stdout);
-    if (health.verdict == HEALTH_UNKNOWN) {
+    if (health.is_unconfirmed) {
         print_error(ctl, /* name= */ NULL, "%s%s",
                     s->master == NULL ? "no master has answered; " : "", health.summary);
     } else if (s->master == NULL) {

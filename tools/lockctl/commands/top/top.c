@@ -200,7 +200,7 @@ static json_t *group_json(const struct survey_sample *sample)
 static void print_json(const struct top *t, const struct top_data *data)
 {
     const struct wire_status *master = data->status.master;
-    const bool unknown = data->health.verdict == HEALTH_UNKNOWN;
+    const bool unknown = data->health.is_unconfirmed;
     if (unknown || data->overview == NULL) {
         print_error(t->ctl, /* name= */ NULL, "%s",
                     unknown ? data->health.summary : data->trouble);

@@ -299,12 +299,17 @@ static const struct wire_status master = {MASTER}, follower = {FOLLOWER, .statel
                                           .members_count = 3};
 
 static const struct wire_member with_port[] = {{.id = 1, .client = TEXT("e2")}, FINE(2), FINE(3)};
+static const struct wire_member far_site[] = {
+    {.id = 1, .heard = true, .heard_ms_ago = 3000},
+    {.id = 2, .heard = true, .learner = true, .read_replica = true},
+    FINE(3)};
 
 #define OF_THREE .members = without_2, .members_count = 3
 static const struct wire_status
     following = {FOLLOWER, .master_address = TEXT("h:7400"), OF_THREE},
     alone[] = {{.replica = 1, .role = TEXT("candidate"), OF_THREE}, {CANDIDATE, OF_THREE}},
     survivor = {.replica = 1, .role = TEXT("candidate"), .members = with_port, .members_count = 3},
+    orphan = {FOLLOWER, .members = far_site, .members_count = 3},
     withheld = {MASTER, .version = TEXT(""), OF_THREE};
 
 /* The answers of all endpoints, as lockctl gets them. */
@@ -360,10 +365,24 @@ static const struct {
      {"0: e1: refused", "2: answers, as forming"}},
     {"no replica answers",
      NULL,
-     {ANSWER(1, .trouble = "a"), ANSWER(2, .trouble = "b"), ANSWER(3, .trouble = "c")},
-     HEALTH_UNKNOWN,
+     {ANSWER(1, .trouble = "a"), ANSWER(2, .trouble = "b"),
+      ANSWER(3, .trouble = "c", .unroutable = true)},
+     HEALTH_DOWN,
      "no replica answers",
      {"0: e1: a", "0: e2: b", "0: e3: c"}},
+    {"the client has no route to any replica",
+     NULL,
+     {ANSWER(1, .trouble = "a", .unroutable = true), ANSWER(2, .trouble = "b", .unroutable = true),
+      ANSWER(3, .trouble = "c", .unroutable = true)},
+     HEALTH_UNKNOWN,
+     "no route",
+     {"0: e1: a", "0: e2: b", "0: e3: c"}},
+    {"only a read replica answers, and its master is silent",
+     NULL,
+     {ANSWER(1, .trouble = "a"), ANSWER(2, .status = &orphan), ANSWER(3, .trouble = "c")},
+     HEALTH_DOWN,
+     "no master serves",
+     {"0: only 0 of 2 voters answered", "0: e1: a", "2: answers", "0: e3: c"}},
     {"one replica is down, and the others refuse the client",
      NULL,
      {ANSWER(1, .trouble = "a"), ANSWER(2, .trouble = "b", .advice = "; do", .refused = true),
@@ -429,7 +448,8 @@ static void words_of_a_cell(void **state)
         if (h.verdict != cells[i].verdict || strstr(h.summary, cells[i].summary) == NULL) {
             fail_msg("%s: %s: %s", cells[i].name, health_word(h.verdict), h.summary);
         }
-        assert_true(h.verdict == HEALTH_DOWN || strstr(h.summary, "recover") == NULL);
+        assert_true(!h.is_unconfirmed || strstr(h.summary, "recover") == NULL);
+        assert_true(h.is_unconfirmed || h.verdict != HEALTH_UNKNOWN);
         check_findings(cells[i].name, &h, cells[i].findings);
     }
     health_free(&h);
