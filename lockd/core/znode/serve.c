@@ -50,16 +50,17 @@ static struct writer begin_reply(struct service *s, struct zk_connection *c,
 
 /* ------------------------------------------------------------------ writes */
 
-/* Which shortages forbid the operation?  Locks keep working until a shortage is critical. */
+/* Which shortages forbid the operation?  Locks keep working until a shortage is critical, and so
+ * does setACL, which may take rights away. */
 static unsigned forbidden_by(const struct zk_request *q)
 {
     const bool is_ephemeral = q->number == ZK_EPHEMERAL || q->number == ZK_EPHEMERAL_SEQUENTIAL;
-    if (zk_is(q->type, ZK_CREATES) && is_ephemeral && q->data.size <= LEASE_EVENT_CONTENT_MAX) {
+    if (q->type == ZK_SET_ACL ||
+        (zk_is(q->type, ZK_CREATES) && is_ephemeral && q->data.size <= LEASE_EVENT_CONTENT_MAX)) {
         return PAXOS_DISK_CRITICAL | PAXOS_MEMORY_CRITICAL;
     }
-    return zk_is(q->type, ZK_CREATES) || q->type == ZK_SET_DATA || q->type == ZK_SET_ACL
-               ? PAXOS_DISK_LOW | PAXOS_MEMORY_LOW
-               : 0;
+    return zk_is(q->type, ZK_CREATES) || q->type == ZK_SET_DATA ? PAXOS_DISK_LOW | PAXOS_MEMORY_LOW
+                                                                : 0;
 }
 
 /* A command that is larger than the whole queue would wait forever. */

@@ -98,6 +98,7 @@ def _():
             assert client.call(request).error == zk.SYSTEM_ERROR, request
         client.ok(zk.create("/lock-", kind=zk.EPHEMERAL_SEQUENTIAL))
         assert client.ok(zk.get_data("/old"))[0] == b"x"
+        client.ok(zk.set_acl("/old", [(1, "world", "anyone")]))
         client.ok(zk.delete("/old"))
         (cell.master().folder / "core").unlink()
         wait_accepted(cell)
