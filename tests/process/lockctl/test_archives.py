@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """lockctl import refuses damaged archives and bombs, and export writes what that needs."""
 
-import base64
 import bz2
 import gzip
 import io
@@ -20,10 +19,8 @@ from harness.tap import case, main
 USAGE, NO_NODE, DENIED = 64, 66, 77
 SUFFIXES = ("tar", "tar.gz", "tar.bz2", "tar.xz", "tar.zst")
 FILES = {"noise": random.Random(1).randbytes(1500), "d/" + "n" * 120: b"long name", "empty": b""}
-EXPORT_OF_0_4_0 = gzip.decompress(base64.b64decode(
-    "H4sIAAAAAAAAA+3VMQqEQAwF0NR7ipxAEieZ9TqSUQRdhFXB4++wYGPvaJHXfEiTT5r0cD3Kosg/s3MSMQFrYBVRjn"
-    "nOVCsBUoFusC1r+0UsseopptlGWydctg/MPVIlVZFTO+ece47jF9jQ2ZgfAu77ELBNTXrHJqSYOq1NX3fXdBf5AWa1"
-    "WtkACgAA"))
+# Exports of one file, named after the commits that wrote them.
+SAMPLES = pathlib.Path(__file__).resolve().parents[2] / "released" / "archives"
 
 
 def tar_of(files, **options):
@@ -281,12 +278,21 @@ def _():
         assert files_of(cell, "prefixed") == FILES
 
 
+@case("the exports of earlier builds import")
+def _():
+    with shared_cell(count=1) as cell:
+        samples = sorted(SAMPLES.glob("*.tar"))
+        assert len(samples) >= 3, samples
+        for sample in samples:
+            imports(cell, sample.read_bytes(), {"f": b"sample"})
+
+
 @case("the checksum that 0.4.0 wrote after an archive's end is verified")
 def _():
     with shared_cell(count=1) as cell:
-        archive = EXPORT_OF_0_4_0
+        archive = (SAMPLES / "b2909a1e.tar").read_bytes()
         for intact in (archive, archive + b"\n", archive.ljust(10240, b"\0")):
-            imports(cell, intact, {"f": b"of 0.4.0"})
+            imports(cell, intact, {"f": b"sample"})
         for at in (512, -490, -1):
             refuses(cell, flipped(archive, at), "checksum is wrong")
         refuses(cell, archive[:-512], "checksum is missing")
