@@ -71,6 +71,7 @@ nav:
       - Comparison: reference/comparison.md
       - reference/glossary.md
       - releases.md
+      - releases-0.4.0.md
       - releases-earlier.md
   - Protocol:
       - reference/protocol/README.md
