@@ -33,7 +33,7 @@ TOOZ_PACKAGES=(python3-{tooz,kazoo,pytest,testtools,fixtures,ddt})
 JUNIT_PACKAGES=(libzookeeper-java default-jdk-headless junit5 libhamcrest-java)
 PATRONI_PACKAGES=(python3-{kazoo,cdiff,click,dateutil,pkg-resources,prettytable,psutil,psycopg2}
     python3-{urllib3,yaml} libicu72 libpq5 libreadline8 libxml2 tzdata)
-PACKAGE_PACKAGES=(dpkg-dev debhelper dh-python fakeroot lintian po-debconf)
+PACKAGE_PACKAGES=(build-essential debhelper dh-python fakeroot lintian po-debconf)
 DRILL_PACKAGES=(mmdebstrap systemd-container iproute2)
 
 # Prints those of the given packages that are not installed, one a line.
