@@ -85,6 +85,61 @@ def _():
         assert revoke("--superseded") == revoke() == ("", ["client-eve"])
 
 
+@case("a copy of a certificate revokes its predecessors in the folder, and no other certificate")
+def _():
+    with Authority() as authority:
+        folder = authority.folder
+        east, west = ("x" * 50 + name for name in ("east", "west"))  # Their common names are equal.
+        for number in "1234":
+            for cell, file in ((east, "replica-1"), (west, f"replica-1-{west}")):
+                authority.cert("replica", cell, "1", "h")
+                shutil.copy(folder / f"{file}.pem", folder / f"{cell[50]}{number}.pem")
+        (folder / "client-eve.superseded").write_text("damaged")
+        shutil.copy(folder / "e4.pem", folder / "copy.crt")
+        for arguments, warning, valid in (
+                (["--superseded", folder / "w2.pem"], "a later certificate", "e1 e2 e3 e4 w3 w4"),
+                ([folder / "copy.crt"], "3 certificates from before", "e1 e2 e3 w3 w4"),
+                (["--superseded", folder / "copy.crt"], "", "w3 w4")):
+            done = run(LOCKCTL, "cert", "--dir", folder, "revoke", *arguments)
+            assert done.returncode == 0 and warning in done.stderr.decode(), done
+            assert valid.split() == [c + n for c in "ew" for n in "1234" if is_valid(
+                authority, c + n, "sslclient", "-crl_check", "-CRLfile", "crl.pem")]
+
+
+@case("a later list from another CA program may drop entries, and an earlier one may not")
+def _():
+    with Authority() as authority:
+        folder = authority.folder
+        authority.cert("client", "bob")
+        authority.cert("revoke", folder / "client-bob.pem")
+        (folder / "crl.pem").rename(folder / "installed")
+        (folder / "index").touch()
+        (folder / "conf").write_text("[ca]\ndefault_ca=c\n[c]\ndatabase=index\ndefault_md=sha256\n")
+        for date, status in (("20200101000000Z", CONFLICT), ("20990101000000Z", 0)):
+            assert openssl(authority, *"ca -config conf -gencrl -cert ca.pem -keyfile ca.key "
+                           f"-crldays 1 -out crl.pem -crl_lastupdate {date}".split())[0] == 0
+            done = run(LOCKCTL, "cert", "--dir", folder, "check-crl", folder / "installed")
+            assert done.returncode == status, done
+
+
+@case("a new certificate keeps each key and certificate that isn't from the folder's CA")
+def _():
+    with Authority() as authority, Authority() as other:
+        other.cert("client", "bob")
+        key, pem = ((other.folder / f"client-bob.{end}").read_text() for end in ("key", "pem"))
+        for files in ({"key": key}, {"key": key}, {"key": key, "pem": pem}, {"pem": "request"}, {}):
+            for end, text in files.items():
+                (authority.folder / f"client-bob.{end}").write_text(text)
+            if files.get("pem") == "request":
+                (authority.folder / "client-bob.key").unlink()
+            done = run(LOCKCTL, "cert", "--dir", authority.folder, "client", "bob")
+            assert done.returncode == 0 and done.stderr.count(b"is kept as") == len(files), done
+        assert {path.name.removeprefix("client-bob."): path.read_text()
+                for path in authority.folder.glob("*.old*")} == {
+            "key.old": key, "key.old.2": key, "key.old.3": key, "pem.old": pem,
+            "pem.old.2": "request"}
+
+
 @case("while the CA changes, the certificates of both CAs are valid and can be revoked")
 def _():
     with Authority() as authority, Authority() as foreign:

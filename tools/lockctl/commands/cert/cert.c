@@ -12,6 +12,7 @@
 #include "tools/lockctl/commands/cert/issue.h"
 
 #include "tools/lockctl/cli/commands.h"
+#include "tools/lockctl/commands/cert/revoke.h"
 
 #include <errno.h>
 #include <fnmatch.h>
@@ -181,6 +182,17 @@ static enum exit_code make_client(struct maker *m, char **arguments)
     return print_made(m, file, cert_issue_client(&m->folder, arguments[0], m->days, file));
 }
 
+static enum exit_code write_lists(const struct maker *m)
+{
+    if (!cert_folder_write_lists(&m->folder)) {
+        return EXIT_OTHER;
+    }
+    const int count = cert_folder_count_revoked(&m->folder);
+    printf("%s/crl.pem lists %d revoked certificate%s; replicas reload it automatically\n",
+           m->folder.dir, count, count == 1 ? "" : "s");
+    return EXIT_DONE;
+}
+
 static enum exit_code revoke_files(struct maker *m, char **arguments)
 {
     if (arguments[0] == NULL) {
@@ -193,15 +205,44 @@ static enum exit_code revoke_files(struct maker *m, char **arguments)
     }
     bool good = cert_folder_load(&m->folder) && cert_folder_load_lists(&m->folder);
     for (char **path = arguments; good && *path != NULL; path++) {
-        good = cert_folder_revoke(&m->folder, *path, m->superseded);
+        good = cert_revoke_file(&m->folder, *path, m->superseded);
     }
-    if (!good || !cert_folder_write_lists(&m->folder)) {
+    return good ? write_lists(m) : EXIT_OTHER;
+}
+
+static enum exit_code compare_lists(struct maker *m, char **arguments, bool merge)
+{
+    const char *verb = merge ? "merge-crl" : "check-crl";
+    struct cert_folder *f = &m->folder;
+    int count = 0;
+    if (arguments[0] == NULL || arguments[1] != NULL) {
+        return usage_error(m->ctl, "%s needs one FILE, a copy of crl.pem", verb);
+    }
+    if (!cert_check_path(m->ctl, verb, arguments[0])) {
+        return EXIT_USAGE;
+    }
+    if (!(merge ? cert_folder_load(f) && cert_folder_load_lists(f) : cert_folder_load_public(f)) ||
+        !cert_count_readmitted(f, arguments[0], merge, &count)) {
         return EXIT_OTHER;
     }
-    const int count = cert_folder_count_revoked(&m->folder);
-    printf("%s/crl.pem lists %d revoked certificate%s; replicas reload it automatically\n",
-           m->folder.dir, count, count == 1 ? "" : "s");
-    return EXIT_DONE;
+    if (count > 0) {
+        print_error(m->ctl, arguments[0], "%s/crl.pem lacks %d of its revocations; %s", f->dir,
+                    count,
+                    merge ? "their CA's key isn't here, so first put that CA's newest list there"
+                          : "add them with: lockctl cert merge-crl");
+        return EXIT_CONFLICT;
+    }
+    return merge ? write_lists(m) : EXIT_DONE;
+}
+
+static enum exit_code check_lists(struct maker *m, char **arguments)
+{
+    return compare_lists(m, arguments, /* merge= */ false);
+}
+
+static enum exit_code merge_lists(struct maker *m, char **arguments)
+{
+    return compare_lists(m, arguments, /* merge= */ true);
 }
 
 static const struct option_row cert_options[] = {
@@ -221,7 +262,8 @@ static enum exit_code cmd_cert(struct lockctl *ctl, int argc, char **argv)
         enum exit_code (*run)(struct maker *m, char **arguments);
     } actions[] = {{"ca", make_ca},         {"replica", make_replica},
                    {"client", make_client}, {"revoke", revoke_files},
-                   {"new-ca", make_new_ca}, {"drop-old-ca", drop_old_ca}};
+                   {"new-ca", make_new_ca}, {"drop-old-ca", drop_old_ca},
+                   {"check-crl", check_lists}, {"merge-crl", merge_lists}};
     struct maker m = {.ctl = ctl, .folder = {.ctl = ctl, .dir = "."}};
     if (!parse_options(ctl, argc, argv, &m)) {
         return EXIT_USAGE;
@@ -259,7 +301,12 @@ const struct command cert_command = {
                        "certificates, and those of the old CA stay valid"},
               {.verb = "drop-old-ca", .operands = "",
                .help = "remove the old CA from these files, once all its certificates are "
-                       "replaced"}},
+                       "replaced"},
+              {.verb = "check-crl", .operands = "FILE",
+               .help = "exit with 65 if FILE, another copy of crl.pem, revokes a certificate "
+                       "that ca.pem and crl.pem admit; needs no key"},
+              {.verb = "merge-crl", .operands = "FILE",
+               .help = "add the revocations of FILE, another copy of crl.pem, to crl.pem"}},
     .summary = "Create a CA, and certificates for replicas and clients.",
     .text = "Doesn't use the cell.\n",
     .notes = "To renew a certificate, run the same command again. Replicas reload changed\n"

@@ -109,13 +109,12 @@ bool certificate_make(const struct certificate *ca, const char *name, const char
 
 /* ------------------------------------------------------------------ revocation */
 
-static bool add_revoked(X509_CRL *crl, const X509 *revoked, const ASN1_TIME *now)
+static bool add_revoked(X509_CRL *crl, const ASN1_INTEGER *serial, const ASN1_TIME *date)
 {
     X509_REVOKED *entry = X509_REVOKED_new();
     const bool good = entry != NULL &&
-                      X509_REVOKED_set_serialNumber(
-                          entry, (ASN1_INTEGER *)X509_get0_serialNumber(revoked)) == 1 &&
-                      X509_REVOKED_set_revocationDate(entry, (ASN1_TIME *)now) == 1 &&
+                      X509_REVOKED_set_serialNumber(entry, (ASN1_INTEGER *)serial) == 1 &&
+                      X509_REVOKED_set_revocationDate(entry, (ASN1_TIME *)date) == 1 &&
                       X509_CRL_add0_revoked(crl, entry) == 1;
     if (!good) {
         X509_REVOKED_free(entry);
@@ -169,7 +168,7 @@ X509_CRL *certificate_revoke(const struct certificate *ca, const X509_CRL *befor
     /* The list is valid as long as the CA, because nothing renews it regularly. */
     const bool good = now != NULL && crl != NULL && X509_CRL_set1_lastUpdate(crl, now) == 1 &&
                       X509_CRL_set1_nextUpdate(crl, X509_get0_notAfter(ca->x509)) == 1 &&
-                      (revoked == NULL || add_revoked(crl, revoked, now)) &&
+                      (revoked == NULL || add_revoked(crl, X509_get0_serialNumber(revoked), now)) &&
                       set_list_number(crl, before) && X509_CRL_sort(crl) == 1 &&
                       X509_CRL_sign(crl, ca->key, EVP_sha256()) > 0;
     ASN1_TIME_free(now);
@@ -178,4 +177,23 @@ X509_CRL *certificate_revoke(const struct certificate *ca, const X509_CRL *befor
         return NULL;
     }
     return crl;
+}
+
+X509_CRL *certificate_merge(const struct certificate *ca, X509_CRL *before, X509_CRL *other)
+{
+    const STACK_OF(X509_REVOKED) *entries = X509_CRL_get_REVOKED(other);
+    X509_CRL *both = X509_CRL_dup(before);
+    bool good = both != NULL;
+    for (int i = 0; good && i < sk_X509_REVOKED_num(entries); i++) {
+        const X509_REVOKED *entry = sk_X509_REVOKED_value(entries, i);
+        if (X509_CRL_get0_by_serial(before, NULL, X509_REVOKED_get0_serialNumber(entry)) == 0) {
+            good = add_revoked(both, X509_REVOKED_get0_serialNumber(entry),
+                               X509_REVOKED_get0_revocationDate(entry));
+        }
+    }
+    /* Without a signature, a copy would be made from the encoding that lacks the new entries. */
+    good = good && X509_CRL_sign(both, ca->key, EVP_sha256()) > 0;
+    X509_CRL *merged = good ? certificate_revoke(ca, both, /* revoked= */ NULL) : NULL;
+    X509_CRL_free(both);
+    return merged;
 }

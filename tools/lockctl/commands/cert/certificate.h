@@ -36,5 +36,7 @@ bool certificate_make(const struct certificate *ca, const char *name, const char
  * `revoked`, unless that is NULL. */
 X509_CRL *certificate_revoke(const struct certificate *ca, const X509_CRL *before,
                              const X509 *revoked);
+/* Returns a new revocation list with the entries of both lists. */
+X509_CRL *certificate_merge(const struct certificate *ca, X509_CRL *before, X509_CRL *other);
 
 #endif

@@ -17,7 +17,6 @@
 #include <unistd.h>
 
 #define NO_CA "; create the CA first: lockctl cert ca"
-#define SUPERSEDED ".superseded"
 
 static const struct {
     const char *name, *suffix; /* The name of the CA's file of this kind. */
@@ -182,6 +181,12 @@ static bool save(const struct cert_folder *f, enum cert_item kind)
                       /* first= */ NULL, f->items[kind]);
 }
 
+bool cert_folder_read_items(const struct cert_folder *folder, const char *path,
+                            enum cert_item kind, OPENSSL_STACK **ret_items)
+{
+    return read_file(folder, path, kind, "", ret_items);
+}
+
 bool cert_folder_read(const struct cert_folder *folder, const char *name, X509 **ret_x509)
 {
     char path[PATH_MAX];
@@ -224,7 +229,8 @@ static bool keep_superseded(const struct cert_folder *f, const char *name)
     const bool good =
         cert_folder_read(f, name, &replaced) &&
         (replaced == NULL ||
-         (cert_folder_path(f, name, SUPERSEDED, path) && read_superseded(f, path, &earlier) &&
+         (cert_folder_path(f, name, CERT_SUPERSEDED, path) &&
+          read_superseded(f, path, &earlier) &&
           write_path(f, path, CERT_CERTIFICATE, replaced, earlier)));
     X509_free(replaced);
     free_items(CERT_CERTIFICATE, earlier);
@@ -310,6 +316,11 @@ bool cert_folder_load(struct cert_folder *folder)
     return folder->newest.x509 != NULL;
 }
 
+bool cert_folder_load_public(struct cert_folder *folder)
+{
+    return load(folder, CERT_CERTIFICATE, NO_CA) && load(folder, CERT_LIST, "");
+}
+
 bool cert_folder_load_lists(struct cert_folder *folder)
 {
     return load(folder, CERT_LIST, "");
@@ -384,7 +395,12 @@ static struct certificate find_issuer(const struct cert_folder *f, X509 *x509)
     return ca;
 }
 
-static bool add_revoked(struct cert_folder *f, const char *path, X509 *revoked)
+bool cert_folder_has_issued(const struct cert_folder *folder, X509 *x509)
+{
+    return find_issuer(folder, x509).x509 != NULL;
+}
+
+bool cert_folder_revoke(struct cert_folder *f, const char *path, X509 *revoked)
 {
     const struct certificate ca = find_issuer(f, revoked);
     if (ca.x509 == NULL) {
@@ -415,50 +431,31 @@ static bool add_revoked(struct cert_folder *f, const char *path, X509 *revoked)
     return true;
 }
 
-/* Revokes the valid predecessors of `x509`, the certificate at `path`, or warns of them. */
-static bool handle_superseded(struct cert_folder *f, const char *path, const X509 *x509,
-                              bool revoke)
-{
-    char beside[PATH_MAX + sizeof SUPERSEDED];
-    const char *suffix = strrchr(path, '.');
-    if (suffix == NULL || strcmp(suffix, ".pem") != 0) {
-        return true;
-    }
-    snprintf(beside, sizeof beside, "%.*s" SUPERSEDED, (int)(suffix - path), path);
-    OPENSSL_STACK *earlier = NULL;
-    bool good = read_superseded(f, beside, &earlier);
-    int valid = 0;
-    for (int i = 0; good && i < OPENSSL_sk_num(earlier); i++) {
-        X509 *old = OPENSSL_sk_value(earlier, i);
-        if (X509_subject_name_cmp(old, x509) == 0 && find_issuer(f, old).x509 != NULL &&
-            !cert_folder_is_revoked(f, old)) {
-            valid++;
-            good = !revoke || add_revoked(f, beside, old);
-        }
-    }
-    if (good && !revoke && valid > 0) {
-        print_error(f->ctl, path,
-                    "warning: %d certificate%s from before a renewal %s still valid; to revoke "
-                    "all, repeat the command with --superseded",
-                    valid, valid == 1 ? "" : "s", valid == 1 ? "is" : "are");
-    }
-    free_items(CERT_CERTIFICATE, earlier);
-    return good;
-}
-
-bool cert_folder_revoke(struct cert_folder *folder, const char *path, bool superseded)
-{
-    OPENSSL_STACK *chain = NULL;
-    const bool good = read_file(folder, path, CERT_CERTIFICATE, "", &chain) &&
-                      add_revoked(folder, path, OPENSSL_sk_value(chain, 0)) &&
-                      handle_superseded(folder, path, OPENSSL_sk_value(chain, 0), superseded);
-    free_items(CERT_CERTIFICATE, chain);
-    return good;
-}
-
 bool cert_folder_revoke_own(struct cert_folder *folder, X509 *revoked)
 {
-    return find_issuer(folder, revoked).x509 == NULL || add_revoked(folder, folder->dir, revoked);
+    return !cert_folder_has_issued(folder, revoked) ||
+           cert_folder_revoke(folder, folder->dir, revoked);
+}
+
+bool cert_folder_merge_list(struct cert_folder *folder, X509_CRL *other)
+{
+    struct certificate ca = folder->newest;
+    for (int at = 1; ca.x509 != NULL && X509_CRL_verify(other, ca.key) != 1; at++) {
+        ca = own_ca(folder, at);
+    }
+    if (ca.x509 == NULL) {
+        return true;
+    }
+    OPENSSL_STACK **lists = &folder->items[CERT_LIST];
+    const int at = find_list(folder, ca);
+    X509_CRL *merged =
+        certificate_merge(&ca, at >= 0 ? OPENSSL_sk_value(*lists, at) : other, other);
+    if (merged == NULL) {
+        print_error(folder->ctl, folder->dir, "%s", ERR_reason_error_string(ERR_peek_last_error()));
+        return false;
+    }
+    X509_CRL_free(OPENSSL_sk_delete(*lists, at));
+    return insert(folder, lists, CERT_LIST, merged, at);
 }
 
 bool cert_folder_is_revoked(const struct cert_folder *folder, X509 *x509)

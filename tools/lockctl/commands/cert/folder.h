@@ -18,6 +18,8 @@
 #include <dirent.h>
 #include <limits.h>
 
+#define CERT_SUPERSEDED ".superseded"
+
 enum cert_item { CERT_CERTIFICATE, CERT_KEY, CERT_LIST, CERT_ITEMS };
 
 /* A folder of certificates.  Set `ctl` and `dir`, and zero the rest. */
@@ -40,6 +42,13 @@ bool cert_folder_load(struct cert_folder *folder);
 bool cert_folder_load_lists(struct cert_folder *folder);
 /* After both: fails if a file has more than was read, which a change of the CA would drop. */
 bool cert_folder_check_all_read(const struct cert_folder *folder);
+/* Instead of both: reads only ca.pem and crl.pem, which a host's folder has too. */
+bool cert_folder_load_public(struct cert_folder *folder);
+
+/* Appends the items of any file, which must have at least one, to `*ret_items`.  The caller frees
+ * them, also on failure. */
+bool cert_folder_read_items(const struct cert_folder *folder, const char *path,
+                            enum cert_item kind, OPENSSL_STACK **ret_items);
 
 /* Sets `*ret_x509` to the first certificate of NAME.pem, which the caller frees, or to NULL if
  * the file is missing or has none. */
@@ -61,12 +70,14 @@ struct certificate cert_folder_old_ca(const struct cert_folder *folder);
 bool cert_folder_add_ca(struct cert_folder *folder, struct certificate ca, X509_CRL *list);
 bool cert_folder_drop_ca(struct cert_folder *folder, struct certificate ca);
 
-/* Adds the certificate at `path` to the list of its CA, in memory.  Its valid predecessors are
- * added too if `superseded` is set, and otherwise cause a warning. */
-bool cert_folder_revoke(struct cert_folder *folder, const char *path, bool superseded);
-/* Like cert_folder_revoke(), but for a certificate in memory.  A certificate whose CA was
- * dropped needs no revocation. */
+/* Whether the key of the certificate's CA is here. */
+bool cert_folder_has_issued(const struct cert_folder *folder, X509 *x509);
+/* Adds a certificate to the list of its CA, in memory.  `path` is for messages. */
+bool cert_folder_revoke(struct cert_folder *f, const char *path, X509 *revoked);
+/* Like cert_folder_revoke(), but a certificate whose CA was dropped needs no revocation. */
 bool cert_folder_revoke_own(struct cert_folder *folder, X509 *revoked);
+/* Adds the entries of `other` to the list of its CA, in memory, if that CA's key is here. */
+bool cert_folder_merge_list(struct cert_folder *folder, X509_CRL *other);
 bool cert_folder_is_revoked(const struct cert_folder *folder, X509 *x509);
 bool cert_folder_write_lists(const struct cert_folder *folder);
 int cert_folder_count_revoked(const struct cert_folder *folder);

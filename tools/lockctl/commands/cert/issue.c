@@ -7,10 +7,13 @@
 #include "libclient/shared/tls/secret.h"
 
 #include <arpa/inet.h>
+#include <errno.h>
 #include <openssl/err.h>
+#include <openssl/pem.h>
 #include <openssl/x509v3.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 enum {
@@ -200,6 +203,56 @@ enum exit_code cert_issue_ca(struct cert_folder *folder, int days)
     return EXIT_DONE;
 }
 
+/* Renames a file to the first free name of FILE.old, FILE.old.2 and so on.  Replacing a symbolic
+ * link or an empty file loses nothing. */
+static bool set_aside(const struct cert_folder *f, const char *path)
+{
+    char kept[PATH_MAX + sizeof ".old.4294967295"];
+    struct stat status;
+    if (lstat(path, &status) != 0 || !S_ISREG(status.st_mode) || status.st_size == 0) {
+        return true;
+    }
+    snprintf(kept, sizeof kept, "%s.old", path);
+    for (unsigned number = 2; lstat(kept, &status) == 0; number++) {
+        snprintf(kept, sizeof kept, "%s.old.%u", path, number);
+    }
+    if (rename(path, kept) != 0) {
+        print_error(f->ctl, path, "%s", strerror(errno));
+        return false;
+    }
+    print_error(f->ctl, path, "warning: it isn't from this folder's CA, and is kept as %s", kept);
+    return true;
+}
+
+static bool has_key_of(const char *path, const X509 *x509)
+{
+    char no_passphrase[] = ""; /* Otherwise OpenSSL would prompt for one. */
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return false;
+    }
+    EVP_PKEY *key = PEM_read_PrivateKey(file, NULL, NULL, no_passphrase);
+    const bool matches = key != NULL && X509_check_private_key(x509, key) == 1;
+    EVP_PKEY_free(key);
+    fclose(file);
+    return matches;
+}
+
+/* A renewal replaces only a certificate from this folder, and that certificate's key.  Any other
+ * key may be waiting for its certificate, or be in use with a different CA. */
+static bool keep_foreign_files(const struct cert_folder *f, const char *file)
+{
+    char pem[PATH_MAX], key[PATH_MAX];
+    X509 *x509 = NULL;
+    bool good = cert_folder_path(f, file, ".pem", pem) && cert_folder_path(f, file, ".key", key) &&
+                cert_folder_read(f, file, &x509);
+    const bool own = x509 != NULL && cert_folder_has_issued(f, x509);
+    good = good && ((own && has_key_of(key, x509)) || set_aside(f, key)) &&
+           (own || set_aside(f, pem));
+    X509_free(x509);
+    return good;
+}
+
 /* Creates a certificate and writes its files.  `names` is NULL for a client. */
 static enum exit_code issue(const struct cert_folder *f, const char *file, const char *name,
                             const char *names, int days)
@@ -209,7 +262,7 @@ static enum exit_code issue(const struct cert_folder *f, const char *file, const
                           days > 0 ? days : DAYS, &made)) {
         return openssl_failed(f, file);
     }
-    const bool written = cert_folder_write(f, file, &made);
+    const bool written = keep_foreign_files(f, file) && cert_folder_write(f, file, &made);
     certificate_free(&made);
     return written ? EXIT_DONE : EXIT_OTHER;
 }

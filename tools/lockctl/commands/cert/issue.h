@@ -4,7 +4,7 @@
  *
  * A subject's files are replaced only by files of the same subject.  A replica's files are
  * named replica-ID, or replica-ID-CELL if a replica of another cell has that name.  A client's
- * files are named client-NAME.
+ * files are named client-NAME.  Files that aren't from the folder's CA are kept as FILE.old.
  *
  * Functions that fail have printed why.  `days` 0 means the default.
  */
