@@ -264,15 +264,69 @@ check_not_older() {
         die "$folder is older than the installed one, and may undo a revocation; copy it again"
 }
 
+# Prints a checksum for each CA of the file $1, the newest first.
+list_cas() {
+    [ -f "$1" ] || return 0
+    tr -d ' \r\n' <"$1" | grep -o 'BEGINCERTIFICATE-----[^-]*' | while read -r ca; do
+        echo "$ca" | sha256sum | cut -d ' ' -f 1
+    done
+}
+
+# An old copy of the cell's folder gets a new version when it is used, so only the contents tell.
+check_readmits_nobody() {
+    if [ -f "$files/dropped-cas" ] && list_cas "$stage/ca.pem" |
+        grep -vxF "$(list_cas "$files/ca.pem")" | grep -qxFf "$files/dropped-cas"; then
+        die "$folder trusts a CA that was dropped, so it may come from an old copy of the cell's" \
+            "folder. Use the newest copy, or repeat lockctl cert drop-old-ca and lockctl setup" \
+            "--update in this one. To trust that CA again, use --force"
+    fi
+    [ -f "$files/crl.pem" ] || return 0
+    status=0
+    said=$(lockctl cert --dir "$stage" check-crl "$files/crl.pem" 2>&1) || status=$?
+    case $status in
+    0) ;;
+    65)
+        die "$folder would undo a revocation, so it may come from an old copy of the cell's" \
+            "folder DIR. Copy $files/crl.pem to that machine as FILE, run lockctl cert --dir" \
+            "DIR/tls merge-crl FILE and lockctl setup --dir DIR --update, and deliver again." \
+            "To undo the revocation, use --force"
+        ;;
+    # A delivery must be able to replace a damaged list.
+    *) echo "lockd-install: can't tell whether $folder undoes a revocation: $said" >&2 ;;
+    esac
+}
+
+replica_ids() {
+    sed -n 's/.*"cell_id":"[0-9a-f]*","replica":\([0-9]*\),.*/\1/p'
+}
+
+# Like ask_others with the installed certificates, but includes this replica and those that the
+# folder drops, and omits removed ones.  A replica that was removed while it was down still lists
+# itself, so the master's list counts, or else the lists of the replicas that the folder keeps.
+ask_members() {
+    asked=$endpoints,$(field "$files/manifest" endpoints '][a-z0-9_.:,-')
+    answers=$(endpoint='' endpoints=$asked && ask_others "$files")
+    lists=$(echo "$answers" | grep '"serving":true' | grep '{"id":[0-9]*,"peer":') ||
+        lists=$(echo "$answers" | while read -r answer; do
+            ! is_kept "$(echo "$answer" | replica_ids)" || echo "$answer"
+        done | grep '{"id":[0-9]*,"peer":') || lists=''
+    echo "$answers" | while read -r answer; do
+        case $lists in
+        '' | *"{\"id\":$(echo "$answer" | replica_ids),\"peer\":"*) echo "$answer" ;;
+        esac
+    done
+}
+
+is_kept() {
+    grep -q "\"$1\" *: *\"" "$stage/lockd.json"
+}
+
 # The folder revokes the replicas that it drops, which would cut members off.  This machine's
 # files may never have named them, but its own replica does.
 check_dropped_have_left() {
     ! cmp -s "$stage/crl.pem" "$files/crl.pem" || return 0
-    asked=$endpoints,$(field "$files/manifest" endpoints '][a-z0-9_.:,-')
-    running=$(endpoint='' endpoints=$asked && ask_others "$files" |
-        sed -n 's/.*"cell_id":"[0-9a-f]*","replica":\([0-9]*\),.*/\1/p')
-    for id in $running; do
-        grep -q "\"$id\" *: *\"" "$stage/lockd.json" ||
+    for id in $(ask_members | replica_ids); do
+        is_kept "$id" ||
             die "$folder drops replica $id, which is still running. First take it out of the cell" \
                 "with lockctl member remove or replace, and stop it; or use --force"
     done
@@ -283,7 +337,7 @@ check_others_agree() {
     cmp -s "$stage/ca.pem" "$files/ca.pem" && cmp -s "$stage/replica.pem" "$files/replica.pem" &&
         return
     refused=$(ask_others "$stage" | refusals) || return 0
-    refusal=$(ask_others "$files" | sed -n 's/^\("[^"]*",\)"status":.*/\1/p' |
+    refusal=$(ask_members | sed -n 's/^\("[^"]*",\)"status":.*/\1/p' |
         while read -r accepting; do echo "$refused" | grep -F "$accepting" || true; done |
         first_error)
     [ -z "$refusal" ] ||
@@ -308,6 +362,15 @@ set_aside() {
     echo "lockd-install: the earlier $1 is kept as $kept" >&2
 }
 
+# A folder whose newest CA is an older one of this machine is a step back, and drops nothing.
+record_dropped_cas() {
+    trusted=$(list_cas "$stage/ca.pem")
+    ! list_cas "$files/ca.pem" | sed 1d | grep -qxF "$(echo "$trusted" | head -n 1)" || return 0
+    dropped=$(list_cas "$files/ca.pem" | grep -vxF "$trusted") || return 0
+    echo "$dropped" >>"$files/dropped-cas"
+    sync "$files/dropped-cas"
+}
+
 # $files/lockd.json is the configuration as it was installed, by which an edit shows.
 install_files() {
     mkdir -p "$files"
@@ -325,6 +388,7 @@ install_files() {
         cp -p "$stage/lockd.json" "$stage/config"
         mv "$stage/config" "$config"
     fi
+    [ -z "$known" ] || record_dropped_cas
     for name in lockd.json lockctl.env $copied; do
         if ! cmp -s "$stage/$name" "$files/$name"; then
             # Without a manifest, the file isn't a copy from a folder of lockctl setup.
@@ -454,6 +518,7 @@ fi
 [ -n "$force" ] || [ ! -f "$files/manifest" ] || check_not_older
 [ -n "$known" ] || check_place_is_free
 [ -n "$known$force" ] || check_ports_are_free
+[ -n "$force" ] || check_readmits_nobody
 if has_store "$store"; then
     [ -z "$backup" ] || die "$store already has a store; a backup can't be restored over one"
     if [ -z "$force" ] && [ -n "$known" ]; then

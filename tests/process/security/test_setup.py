@@ -168,6 +168,43 @@ def _():
         assert "replica 2 " in ok(site.shell(f"lockdump --meta {machine.store}"))
 
 
+@case("an old copy of the cell's folder undoes neither a revocation nor the drop of a CA")
+def _():
+    with new_site() as site:
+        machine = site.machine()
+        etc = machine.root / "etc/lockd/a"
+
+        def deliver(*commands, folder="a", options=""):
+            ok(site.shell(";".join([*(f"lockctl cert --dir {folder}/tls {c}" for c in commands),
+                                    f"lockctl setup --dir {folder} --update"])))
+            # The versions of two copies follow the clock, which is too coarse for a test.
+            ok(site.shell(f"sed -i 's/^version=.*/version=1/' {folder}/*/manifest"))
+            return machine.try_install(f"{folder}/{machine.name}", options)
+
+        ok(site.shell(f"lockctl setup a {machine.host}"))
+        ok(deliver("client x", "client y", "client z"))
+        ok(site.shell("cp -a a b; cp -a a c"))
+        ok(deliver("revoke a/tls/client-x.pem"))
+        before = site.files(etc)
+        fails(OTHER, deliver("revoke b/tls/client-y.pem", folder="b"), "undo a revoc", "merge-crl")
+        assert site.files(etc) == before
+        ok(deliver(f"merge-crl {etc}/crl.pem", folder="b"))
+        assert [is_valid(site, etc, f"a/tls/client-{name}.pem") for name in "xyz"] == [
+            False, False, True]
+        ok(deliver(options="--force"))
+        (etc / "crl.pem").write_text("damaged")
+        ok(deliver())
+
+        ok(site.shell("cp -a a d"))
+        ok(deliver("new-ca"))
+        ok(deliver(folder="d"))  # A step back that readmits no certificate.
+        ok(deliver())
+        ok(deliver(f"replica a 1 {site.address}", "drop-old-ca"))
+        fails(OTHER, deliver(folder="c"), "a CA that was dropped")
+        ok(deliver(folder="c", options="--force"))
+        ok(deliver(folder="c"))
+
+
 @case("lockd-install keeps every configuration and key that it didn't install")
 def _():
     with new_site() as site:

@@ -156,4 +156,16 @@ def _():
         site.wait_healthy(1)
 
 
+@case("a replica that was removed while it was down, and runs again, holds up no revocation")
+def _():
+    with running_cell() as (site, (first, second, third)):
+        ok(site.admin("lockctl transfer 1"))
+        third.stop()
+        change_members(site, f"--remove {third.host}")
+        third.start()
+        first.install()
+        first.stop()  # Without a master, the second replica's own list of members counts.
+        second.install()
+
+
 main()
