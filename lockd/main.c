@@ -263,7 +263,7 @@ static int run(const struct config *config, const char *file, struct loop_files 
         }
         signals_without_loop();
     }
-    if (failure == BOOT_MISSING) {
+    if (failure == BOOT_MISSING && boot_check_not_rescued(config, error)) {
         fprintf(
             stderr,
             "lockd: %s: there is no store here.  For a new replica of a new cell: lockd init "

@@ -83,6 +83,12 @@ bool boot_restore(const struct config *config, const char *file, uint64_t wall_m
 /* Does data_dir have a store.db.before.N? */
 bool boot_has_earlier_stores(const struct config *config);
 
+/* Does data_dir have a file of this name? */
+bool boot_has_file(const struct config *config, const char *name);
+
+/* False, with the next step in `ret_error`, if store.db is missing but was rescued. */
+bool boot_check_not_rescued(const struct config *config, char ret_error[BOOT_ERROR_MAX]);
+
 /* Stops the store cleanly.  The store and the service may be NULL. */
 void boot_close(struct booted *booted);
 

@@ -51,7 +51,7 @@ bool command_init(const struct config *config, const char *file, bool join)
 bool command_adopt(const struct config *config, const char *file)
 {
     char error[BOOT_ERROR_MAX];
-    if (!owner_hand_over(config, error)) {
+    if (!owner_hand_over(config, error) || !boot_check_not_rescued(config, error)) {
         return fail(error);
     }
     char detail[BOOT_DETAIL_MAX] = "";
@@ -160,9 +160,19 @@ bool command_recover(const struct config *config, const char *file, bool force, 
         printf("Rights: as in a new cell, only %s has rights.\n", config->first_admin);
     }
     print_new_cell(config, file, &new_cell);
-    printf("The old store is kept as %s/store.db.before, with its WAL if it had one; delete it "
-           "when all is well.\n",
-           config->data_dir);
+    if (boot_has_file(config, "store.db.before")) {
+        printf("The old store is kept as %s/store.db.before, with its WAL if it had one; delete it "
+               "when all is well.\n",
+               config->data_dir);
+    } else if (boot_has_file(config, "store.db.before-wal")) {
+        printf("There was no store.db.  Its WAL is kept as %s/store.db.before-wal.\n",
+               config->data_dir);
+    }
+    if (boot_has_file(config, "store.db.rescued")) {
+        printf("%s/store.db.rescued wasn't used, and may have data that the new cell lacks; see "
+               "lockd(8).\n",
+               config->data_dir);
+    }
     if (boot_has_earlier_stores(config)) {
         printf("Stores from before earlier recoveries or repairs are kept beside it, as "
                "store.db.before.N.%s\n",

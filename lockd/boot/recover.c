@@ -106,6 +106,27 @@ bool boot_has_earlier_stores(const struct config *config)
     return found;
 }
 
+bool boot_has_file(const struct config *config, const char *name)
+{
+    char path[CONFIG_PATH_MAX + 32];
+    snprintf(path, sizeof path, "%s/%s", config->data_dir, name);
+    return access(path, F_OK) == 0;
+}
+
+bool boot_check_not_rescued(const struct config *config, char ret_error[BOOT_ERROR_MAX])
+{
+    if (boot_has_file(config, "store.db") || !boot_has_file(config, "store.db.rescued")) {
+        return true;
+    }
+    snprintf(ret_error, BOOT_ERROR_MAX,
+             "%s: store.db was deleted while the replica ran, and the replica saved it as "
+             "store.db.rescued.  Rename that to store.db, leave the other files in place, run "
+             "`lockd adopt --config FILE`, and start the replica.  To do without its data, move "
+             "store.db.rescued out of the folder instead",
+             config->data_dir);
+    return false;
+}
+
 /* Adds where the data may still be to the reason why this store can't be recovered.
  * `has_rows`: it has a state, although a damaged one. */
 static bool suggest_other_data(const struct config *config, bool has_rows,
@@ -117,6 +138,11 @@ static bool suggest_other_data(const struct config *config, bool has_rows,
     snprintf(ret_error + size, BOOT_ERROR_MAX - size,
              "\nUse the store of another replica, or a backup with `lockd restore`.");
     size = strlen(ret_error);
+    if (boot_has_file(config, "store.db.rescued")) {
+        snprintf(ret_error + size, BOOT_ERROR_MAX - size,
+                 "  store.db.rescued in data_dir may have the data too; see lockd(8).");
+        size = strlen(ret_error);
+    }
     if (has_rows) {
         snprintf(ret_error + size, BOOT_ERROR_MAX - size,
                  "  If there is none, `lockd recover --salvage --force --config FILE` makes a "
@@ -358,6 +384,9 @@ static bool recover(struct recovery *recovery, struct store *store, uint64_t wri
 bool boot_recover(const struct config *config, uint64_t wall_ms, bool salvage, FILE *losses,
                   struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX])
 {
+    if (!boot_check_not_rescued(config, ret_error)) {
+        return false;
+    }
     const uint64_t written_ms = store_files(config->data_dir).written_ms;
     struct store *store = NULL;
     char detail[BOOT_DETAIL_MAX] = "";

@@ -16,6 +16,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/sysmacros.h>
 #include <time.h>
@@ -125,12 +126,23 @@ static bool is_deleted(int fd)
     return fstat(fd, &file) == 0 && file.st_nlink == 0;
 }
 
+/* The file of an earlier rescue may be the only copy of its data. */
+static bool number_earlier_rescue(const struct store *store)
+{
+    char name[sizeof(STORE_RESCUED) + 16];
+    unsigned number = 0;
+    do {
+        snprintf(name, sizeof(name), STORE_RESCUED ".%u", ++number);
+    } while (faccessat(store->dir, name, F_OK, AT_SYMLINK_NOFOLLOW) == 0);
+    return renameat(store->dir, STORE_RESCUED, store->dir, name) == 0 || errno == ENOENT;
+}
+
 static bool rescue_file(struct store *store)
 {
     wait_for_command(); /* A new file would make an `rm -r` of the folder fail. */
     store->watch.on = false;
     return (!is_deleted(store->wal_file) || store_finish(store) == STORE_OK) &&
-           store_copy_file(store, store->file, STORE_RESCUED);
+           number_earlier_rescue(store) && store_copy_file(store, store->file, STORE_RESCUED);
 }
 
 static enum store_rc fail_without_file(struct store *store)

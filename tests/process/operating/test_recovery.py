@@ -246,6 +246,38 @@ def _():
             assert client.call("node.get", name=NAME)["content"] == "precious"
 
 
+@case("a rescued store is named instead of salvaging without it, and survives the next rescue")
+def _():
+    with Cell(count=1) as cell:
+        cell.start()
+        replica = cell.replicas[0]
+        store, rescued = replica.folder / "store.db", replica.folder / "store.db.rescued"
+        with cell.client() as client:
+            client.read("node.put", name=NAME, content="precious")
+        store.unlink()
+        assert replica.wait_exit() == 1
+        for words in (("recover", "--force"), ("recover", "--force", "--salvage"), ("adopt",), ()):
+            status, text = command(replica, *words)
+            assert status == 1 and "store.db.rescued" in text and "--salvage" not in text, text
+        first = rescued.read_bytes()
+        shutil.copy(rescued, store)
+        assert command(replica, "adopt")[0] == 0
+        replica.start()
+        with cell.client() as client:
+            assert client.call("node.get", name=NAME)["content"] == "precious"
+        store.unlink()
+        assert replica.wait_exit() == 1
+        assert (replica.folder / "store.db.rescued.1").read_bytes() == first != rescued.read_bytes()
+
+        rescued.unlink()
+        status, text = command(replica, "recover", "--force", "--salvage")
+        assert status == 0 and "store.db.before-wal" in text, text
+        assert "store.db.before," not in text and (replica.folder / "store.db.before-wal").exists()
+        (replica.folder / "store.db.rescued.1").rename(rescued)
+        status, text = command(replica, "recover", "--force")
+        assert status == 0 and "store.db.rescued wasn't used" in text, text
+
+
 @case("recover --salvage: lists what is lost, and keeps the damaged store as it is")
 def _():
     with Cell(count=1) as cell:
