@@ -111,8 +111,12 @@ def _():
         ours, theirs, folder = cell.replicas[0], other.replicas[0], cell.folder / "nightly"
         folder.mkdir()
         path = folder / "f"
-        for name in ("store.db", "store.db-wal"):
+        for name in ("store.db", "store.db-wal", "store.lock", "ballast", "store.db-journal",
+                     "tls-peers.pem"):
             fails(1, theirs.lockctl("backup", theirs.folder / name), "a replica's store")
+        ok(theirs.lockctl("backup", theirs.folder / "store.db.backup"))
+        for _ in range(2):
+            ok(theirs.lockctl("backup", other.folder / "store.db"))  # Not in a replica's folder.
         path.touch()  # As from mktemp(1).
         for _ in range(2):
             ok(ours.lockctl("backup", path))
@@ -129,6 +133,35 @@ def _():
             ok(ours.lockctl("backup", path))
         assert [(folder / f"f-replaced-{n}").read_text() for n in (3, 4)] == ["key 3", "key 4"]
         ok(verify(path))
+
+
+@case("FILE: neither an older nor a damaged backup displaces a later one")
+def _():
+    with shared_cell(**STEADY) as cell, Cell(1) as other:
+        other.start()
+        ours, theirs, folder = cell.replicas[0], other.replicas[0], cell.folder / "order"
+        folder.mkdir()
+        path, made = folder / "f", []
+        for day in ("monday", "tuesday"):
+            ok(theirs.lockctl("put", day, "x"))
+            ok(theirs.lockctl("backup", path))
+            made.append(path.read_bytes())
+        monday, tuesday = made
+        for occupant, number in ((tuesday, 1), (monday, 2), (tuesday + b"damage", 3)):
+            path.write_bytes(occupant)
+            ok(ours.lockctl("backup", path))
+            assert (folder / f"f-replaced-{number}").read_bytes() == occupant
+        assert (folder / "f-replaced-1").read_bytes() == tuesday
+
+        ahead = folder / "ahead"
+        ahead.write_bytes(tuesday)
+        db = sqlite3.connect(ahead)  # As if the replica had been rolled back.
+        db.executescript("UPDATE backup SET value = value + 1000000 WHERE name = 'slot'")
+        db.close()
+        later = ahead.read_bytes()
+        assert b"later writes" in theirs.lockctl("backup", ahead).stderr
+        ok(theirs.lockctl("backup", ahead))
+        assert [file.read_bytes() for file in folder.glob("ahead-*")] == [later]
 
 
 @case("--verify names what a file is instead of a backup")

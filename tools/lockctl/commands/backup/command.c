@@ -285,16 +285,31 @@ static enum exit_code fail_folder(const struct lockctl *ctl, const char *what)
     return busy ? EXIT_AGAIN : EXIT_OTHER;
 }
 
-/* Only a backup of the same cell is outdated by a new one.  Any other file at `path` gets a second
- * name, `ret_kept`, or else that is "".  A cell that takes turns with others at one path reuses its
- * name, so that a script doesn't fill the disk.  False: see errno. */
-static bool keep_occupant(const char *path, const char *cell_id, char ret_kept[PATH_MAX])
+/* Does the backup `a` make `b` unnecessary?  Only a later state of the same cell does, and a group
+ * backup needs each of its own files. */
+static bool outdates(const struct backup_origin *a, const struct backup_origin *b)
 {
-    char id[17], other_id[17];
-    const enum backup_occupant occupant = backup_identify(path, id);
+    return b->cell_id[0] != '\0' && strcmp(a->cell_id, b->cell_id) == 0 && !b->of_group &&
+           (a->slot != b->slot ? a->slot > b->slot : a->position >= b->position);
+}
+
+static bool is_damaged(const char *path)
+{
+    char why[BACKUP_WHY_MAX];
+    struct backup_summary summary;
+    return backup_check(path, wall_ms(), &summary, why) == BACKUP_BAD;
+}
+
+/* A file at `path` that the new backup doesn't outdate gets a second name, `ret_kept`, or else that
+ * is "".  It takes the name of a kept backup that it outdates itself, so that cells that take turns
+ * at one path don't fill the disk.  False: see errno. */
+static bool keep_occupant(const char *path, const struct backup_facts *facts,
+                          struct backup_origin *ret_occupant, char ret_kept[PATH_MAX])
+{
+    struct backup_origin made = {.slot = facts->slot, .position = facts->position}, other;
+    memcpy(made.cell_id, facts->cell_id, sizeof made.cell_id);
     ret_kept[0] = '\0';
-    if (occupant == OCCUPANT_NONE ||
-        (occupant == OCCUPANT_BACKUP && (id[0] == '\0' || strcmp(id, cell_id) == 0))) {
+    if (backup_identify(path, ret_occupant) == OCCUPANT_NONE || outdates(&made, ret_occupant)) {
         return true;
     }
     for (unsigned number = 1;; number++) {
@@ -304,8 +319,8 @@ static bool keep_occupant(const char *path, const char *cell_id, char ret_kept[P
             return false;
         }
         if (lstat(ret_kept, &found) != 0 ||
-            (occupant == OCCUPANT_BACKUP &&
-             backup_identify(ret_kept, other_id) == OCCUPANT_BACKUP && strcmp(id, other_id) == 0)) {
+            (backup_identify(ret_kept, &other) == OCCUPANT_BACKUP &&
+             outdates(ret_occupant, &other) && !is_damaged(path) && unlink(ret_kept) == 0)) {
             /* A link leaves FILE in place until it is replaced, but isn't always possible. */
             return link(path, ret_kept) == 0 || rename(path, ret_kept) == 0;
         }
@@ -317,9 +332,10 @@ static bool finish(const struct lockctl *ctl, const char *path, struct backup_fi
                    const struct backup_facts *facts, struct backup_result *ret_result)
 {
     char why[BACKUP_WHY_MAX], kept[PATH_MAX] = "";
-    if (strcmp(path, "-") != 0 && !keep_occupant(path, facts->cell_id, kept)) {
+    struct backup_origin occupant = {.slot = 0};
+    if (strcmp(path, "-") != 0 && !keep_occupant(path, facts, &occupant, kept)) {
         print_error(ctl, /* name= */ NULL,
-                    "FILE isn't a backup of this cell, and can't be renamed: %s; give another FILE",
+                    "the earlier FILE must be kept, but can't be renamed: %s; give another FILE",
                     strerror(errno));
         return false;
     }
@@ -328,8 +344,12 @@ static bool finish(const struct lockctl *ctl, const char *path, struct backup_fi
         print_error(ctl, /* name= */ NULL, "%s", why);
     }
     if (kept[0] != '\0' && finished) {
-        print_error(ctl, kept, "the earlier FILE is kept here, because it isn't a backup of this "
-                               "cell, or is from before a restore or recovery");
+        print_error(ctl, kept, "the earlier FILE is kept here, because %s",
+                    occupant.of_group ? "it is part of a group backup; rename it back to use that"
+                    : strcmp(occupant.cell_id, facts->cell_id) == 0
+                        ? "it has later writes than the new backup"
+                        : "it isn't a backup of this cell, or is from before a restore or "
+                          "recovery");
     } else if (kept[0] != '\0' && rename(kept, path) == 0) {
         (void)unlink(kept); /* rename() leaves both links of one file. */
     }
@@ -440,11 +460,11 @@ static enum exit_code cmd_backup(struct lockctl *ctl, int argc, char **argv)
                            "standard output is a terminal; redirect it, and don't pass -t to "
                            "ssh, docker or kubectl");
     }
-    char cell_id[17];
-    if (strcmp(path, "-") != 0 && backup_identify(path, cell_id) == OCCUPANT_STORE) {
+    struct backup_origin occupant;
+    if (strcmp(path, "-") != 0 && backup_identify(path, &occupant) == OCCUPANT_STORE) {
         print_error(ctl, /* name= */ NULL,
-                    "FILE is a replica's store or a write-ahead log, which the backup would "
-                    "replace; give the name of a new file");
+                    "FILE is a replica's store, or another file that a replica uses; give a "
+                    "different name");
         return EXIT_OTHER;
     }
     return make(ctl, &o, path, /* folder= */ NULL);

@@ -9,9 +9,12 @@
 #include "tools/lockctl/commands/backup/file_seal.h"
 
 #include <errno.h>
+#include <fnmatch.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #define RESTORABLE "; its state is intact, so `lockd restore` still accepts it"
 
@@ -152,26 +155,57 @@ enum backup_verdict backup_check(const char *file, uint64_t now_ms,
     return verdict;
 }
 
-static void read_cell_id(const char *path, char ret_cell_id[17])
+static void read_origin(const char *path, struct backup_origin *ret_origin)
 {
+    static const char query[] = "SELECT (SELECT value FROM backup WHERE name = 'cell_id'),"
+                                " (SELECT value FROM backup WHERE name = 'slot'),"
+                                " (SELECT value FROM backup WHERE name = 'position'),"
+                                " (SELECT 1 FROM backup WHERE name = 'group_backup')";
     sqlite3 *db = NULL;
     sqlite3_stmt *stmt = NULL;
     if (backup_open_named(path, SQLITE_OPEN_READONLY, &db) == SQLITE_OK &&
-        sqlite3_prepare_v2(db, "SELECT value FROM backup WHERE name = 'cell_id'", -1, &stmt,
-                           NULL) == SQLITE_OK &&
+        sqlite3_prepare_v2(db, query, -1, &stmt, NULL) == SQLITE_OK &&
         sqlite3_step(stmt) == SQLITE_ROW && sqlite3_column_text(stmt, 0) != NULL) {
-        snprintf(ret_cell_id, 17, "%s", (const char *)sqlite3_column_text(stmt, 0));
+        snprintf(ret_origin->cell_id, sizeof ret_origin->cell_id, "%s",
+                 (const char *)sqlite3_column_text(stmt, 0));
+        ret_origin->slot = (uint64_t)sqlite3_column_int64(stmt, 1);
+        ret_origin->position = (uint64_t)sqlite3_column_int64(stmt, 2);
+        ret_origin->of_group = sqlite3_column_int(stmt, 3) != 0;
     }
     sqlite3_finalize(stmt);
     sqlite3_close(db);
 }
 
-enum backup_occupant backup_identify(const char *path, char ret_cell_id[17])
+/* Is `path` one of the FILES of lockd(8), in a replica's folder?  Every build creates store.lock or
+ * ballast there. */
+static bool is_replicas_name(const char *path)
+{
+    static const char *const names[] = {
+        "store.db",      "store.db-wal",     "store.db-wal.new",  "store.db-journal",
+        "store.db.new*", "store.db.before*", "store.db.rescued*", "store.lock",
+        "ballast",       "last-backup",      "first-admin",       "tls-*.pem",
+        "old-builds",    "peers-use-tls",    "lockd.sock"};
+    const char *slash = strrchr(path, '/'), *name = slash != NULL ? slash + 1 : path;
+    char lock[PATH_MAX], ballast[PATH_MAX];
+    snprintf(lock, sizeof lock, "%.*sstore.lock", (int)(name - path), path);
+    snprintf(ballast, sizeof ballast, "%.*sballast", (int)(name - path), path);
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (fnmatch(names[i], name, /* flags= */ 0) == 0) {
+            return access(lock, F_OK) == 0 || access(ballast, F_OK) == 0;
+        }
+    }
+    return false;
+}
+
+enum backup_occupant backup_identify(const char *path, struct backup_origin *ret_origin)
 {
     enum { APPLICATION_AT = 68 };
     char header[APPLICATION_AT + 4] = "";
     struct stat found, link;
-    ret_cell_id[0] = '\0';
+    *ret_origin = (struct backup_origin){.slot = 0};
+    if (is_replicas_name(path)) {
+        return OCCUPANT_STORE;
+    }
     if (stat(path, &found) != 0 || lstat(path, &link) != 0 || !S_ISREG(found.st_mode)) {
         return OCCUPANT_NONE;
     }
@@ -191,6 +225,6 @@ enum backup_occupant backup_identify(const char *path, char ret_cell_id[17])
     if (!is_sqlite || memcmp(header + APPLICATION_AT, "lkbp", 4) != 0) {
         return OCCUPANT_OTHER;
     }
-    read_cell_id(path, ret_cell_id);
+    read_origin(path, ret_origin);
     return OCCUPANT_BACKUP;
 }

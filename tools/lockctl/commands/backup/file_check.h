@@ -40,12 +40,20 @@ enum backup_verdict backup_check(const char *file, uint64_t now_ms,
 enum backup_occupant {
     OCCUPANT_NONE,   /* No content: no file, an empty one, or a symbolic link. */
     OCCUPANT_BACKUP, /* A backup, even a damaged one. */
-    OCCUPANT_STORE,  /* A replica's store or its WAL, also behind a symbolic link. */
-    OCCUPANT_OTHER,  /* Any other file, or one that can't be read. */
+    /* A store or its WAL, also behind a symbolic link.  Or any name that a replica uses in the
+     * folder of its store, even if that file doesn't exist yet. */
+    OCCUPANT_STORE,
+    OCCUPANT_OTHER, /* Any other file, or one that can't be read. */
 };
 
-/* Identifies a file without verifying it.  `ret_cell_id` is "" unless a backup has a readable
- * one. */
-enum backup_occupant backup_identify(const char *path, char ret_cell_id[17]);
+/* Which state a backup contains. */
+struct backup_origin {
+    char cell_id[17]; /* "": the file isn't a backup, or its id can't be read. */
+    uint64_t slot, position;
+    bool of_group; /* It is one file of a group backup. */
+};
+
+/* Identifies a file without verifying it. */
+enum backup_occupant backup_identify(const char *path, struct backup_origin *ret_origin);
 
 #endif
