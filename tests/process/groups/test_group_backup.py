@@ -193,6 +193,7 @@ def check_verify(group: Group, good: pathlib.Path, other: pathlib.Path) -> None:
     assert "different group backup" in refusal()
     done = group["west"].admin("backup", other / "west.backup")
     assert ok(done) and b"one of the 2 cells of the group prod" in done.stderr, done
+    assert (other / "west.backup-replaced-1").read_bytes() == (good / "west.backup").read_bytes()
     assert "a single cell" in refusal()
     (other / "west.backup").unlink()
     assert "lacks the cell west" in refusal()
@@ -254,6 +255,21 @@ def _() -> None:
         done = group.root.admin("--timeout", "1s", "backup", "--group", failed)
         fails(UNAVAILABLE, done)
         assert b"the cell west has no master" in done.stderr and not leftovers(failed), done
+
+
+@case("--keep spares the last backup of a cell that has left the group")
+def _() -> None:
+    with Group("east", "west") as group:
+        group.start()
+        group.form()
+        folder = group.root.folder / "kept"
+        last = [back_up(group, folder, "--keep", "2")["directory"] for _ in range(2)][-1]
+        ok(group.root.admin("group", "remove", "west", timeout=90))
+        newest = [back_up(group, folder, "--keep", "1")["directory"] for _ in range(2)][-1]
+        assert sorted(map(str, folder.iterdir())) == [last, newest]
+        group.ctl("backup", "--group", "--verify", last)
+        done = group.root.admin("backup", "--group", "--keep", "1", folder)
+        assert ok(done) and pathlib.Path(last).name in done.stderr.decode(), done
 
 
 @case("an operator who is no administrator saves a group through a follower")

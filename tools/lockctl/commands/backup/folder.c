@@ -4,6 +4,7 @@
  */
 #include "tools/lockctl/commands/backup/folder.h"
 
+#include "tools/lockctl/commands/backup/file_check.h"
 #include "tools/lockctl/commands/backup/set.h"
 
 #include <assert.h>
@@ -166,6 +167,36 @@ static bool list(struct backup_folder *f, const struct backup_facts *facts,
     return errno == 0;
 }
 
+static struct backup_origin origin_of(const struct backup_folder *f, const char *set,
+                                      const char *file)
+{
+    char path[PATH_MAX + NAME_MAX + 1];
+    struct backup_origin origin;
+    snprintf(path, sizeof path, "%s/%s/%s", f->path, set, file);
+    (void)backup_identify(path, &origin);
+    return origin;
+}
+
+/* Does the group backup `set` contain a cell that `newer` lacks?  Cells are compared by id, because
+ * a new cell may have taken the name of a lost one. */
+static bool has_former_cell(const struct backup_folder *f, const char *set, const char *newer)
+{
+    struct dirent **files = NULL;
+    const int count = scandirat(dirfd(f->entries), set, &files, NULL, NULL);
+    bool found = false;
+    for (int i = 0; i < count; i++) {
+        const char *name = files[i]->d_name;
+        if (!found && fnmatch("*" SET_SUFFIX, name, /* flags= */ 0) == 0) {
+            const struct backup_origin old = origin_of(f, set, name);
+            const struct backup_origin next = origin_of(f, newer, name);
+            found = old.of_group && strcmp(old.cell_id, next.cell_id) != 0;
+        }
+        free(files[i]);
+    }
+    free((void *)files);
+    return found;
+}
+
 bool backup_folder_trim(struct backup_folder *f, const struct backup_facts *facts,
                         uint64_t keep)
 {
@@ -179,7 +210,15 @@ bool backup_folder_trim(struct backup_folder *f, const struct backup_facts *fact
     int error = listed ? 0 : errno;
     if (listed && count > keep) {
         qsort(entries, count, sizeof *entries, newest_first);
+        const char *oldest_kept = entries[keep - 1].name;
         for (size_t i = keep; i < count; i++) {
+            if (f->of_group && has_former_cell(f, entries[i].name, oldest_kept)) {
+                oldest_kept = entries[i].name;
+                if (f->spared[0] == '\0') {
+                    memcpy(f->spared, entries[i].name, sizeof f->spared);
+                }
+                continue;
+            }
             const bool removed =
                 f->of_group ? set_remove(dirfd(f->entries), entries[i].name)
                             : unlinkat(dirfd(f->entries), entries[i].name, /* flags= */ 0) == 0;

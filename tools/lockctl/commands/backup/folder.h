@@ -10,6 +10,7 @@
  * So a cell that was set up again, and is empty, doesn't displace the backups of the lost one.
  *
  * Backups of a group are folders (see set.h), and have the group's name and its root cell's id.
+ * The last one that contains a cell is never deleted, because that cell may have been lost.
  */
 #ifndef TOOLS_LOCKCTL_COMMANDS_BACKUP_FOLDER_H
 #define TOOLS_LOCKCTL_COMMANDS_BACKUP_FOLDER_H
@@ -23,6 +24,8 @@ struct backup_folder {
     const char *path; /* Borrowed. */
     DIR *entries;
     bool of_group; /* The folder holds group backups. */
+    /* The newest group backup that backup_folder_trim() has kept for a former cell, or "". */
+    char spared[NAME_MAX + 1];
     char file[PATH_MAX]; /* The path for backup_begin(); after backup_folder_name(), the final
                             one. */
 };

@@ -405,10 +405,19 @@ static enum exit_code publish(const struct group_backup *b)
     }
     print_result(b);
     report_to_cells(b);
-    return target->folder == NULL || backup_folder_trim(target->folder, &facts, target->keep)
-               ? EXIT_DONE
-               : FAIL(b, EXIT_OTHER, "the backup is written, but older ones can't be deleted: %s",
-                      strerror(errno));
+    if (target->folder == NULL) {
+        return EXIT_DONE;
+    }
+    if (!backup_folder_trim(target->folder, &facts, target->keep)) {
+        return FAIL(b, EXIT_OTHER, "the backup is written, but older ones can't be deleted: %s",
+                    strerror(errno));
+    }
+    if (target->folder->spared[0] != '\0') {
+        print_error(b->ctl, target->folder->spared,
+                    "kept, because it is the last backup of a cell that was removed or replaced; "
+                    "move or delete it when you don't need that cell's data here");
+    }
+    return EXIT_DONE;
 }
 
 static enum exit_code make(struct group_backup *b)
