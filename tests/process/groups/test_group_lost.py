@@ -15,7 +15,7 @@ from harness.protection import ADMIN, HOST, certificate, replica_files
 from harness.tap import Threads, case, main, wait_for
 from harness.user import give_away
 
-NO_NODE, DENIED = 66, 77
+CONFLICT, NO_NODE, DENIED = 65, 66, 77
 
 
 def fill(group: Group) -> None:
@@ -102,6 +102,23 @@ def come_back_replaced(group: Group, successor: Cell) -> None:
     assert b"has given this cell up" in group[name].lockctl("health").stdout
 
 
+def add_after_giving_up(group: Group, successor: Cell, discards: bool) -> None:
+    """A client has created a name again of which the restored cell has the only old copy."""
+    name, add = successor.name, ("group", "add", successor.endpoints)
+    group.ctl("group", "remove", "--lost", name, timeout=90)
+    group.ctl("put", name, "again")
+    before = group.json("group", "show")
+    fails(CONFLICT, group.lockctl(*add), f"{name}: both", "--discard-duplicates")
+    assert group.json("group", "show") == before
+    if discards:
+        assert b"deleting" in group.lockctl(*add, "--discard-duplicates", timeout=90).stderr
+    else:
+        group.ctl("rm", name)
+        group.ctl(*add, timeout=90)
+    assert len(group.json("group", "show")["cells"]) == 2
+    assert group.ctl("get", name) == ("again" if discards else name)
+
+
 def link_by_credentials(group: Group) -> None:
     for cell in group.cells.values():
         group.ctl("credential", "create", "--file", cell.folder / "credential",
@@ -126,7 +143,7 @@ def come_back_first(group: Group) -> None:
     assert group.answer(group["west"], "west") == "moved"
 
 
-@case("a lost cell is restored and added again, or given up; also the root cell", seconds=200)
+@case("a lost cell is restored and added again, or given up; also the root cell", seconds=240)
 def _() -> None:
     certificate("late")  # One thread at a time can make certificates.
     with contextlib.ExitStack() as stack:
@@ -141,9 +158,16 @@ def _() -> None:
             given_up.append((lost, *names))
         replaced = stack.enter_context(Group("east", "west"))
         fill(replaced)
+        replaced.ctl("group", "pin", "west", "east")  # So the backup has an outdated copy.
         successor = stack.enter_context(Cell(1, "west"))
         restore_elsewhere(replaced, successor)
         threads.start(replace, replaced, successor)
+        for discards in (False, True):
+            recreated = stack.enter_context(Group("east", "west"))
+            fill(recreated)
+            recovered = stack.enter_context(Cell(1, "west"))
+            restore_elsewhere(recreated, recovered)
+            threads.start(add_after_giving_up, recreated, recovered, discards)
 
         by_credential = stack.enter_context(Group("east", "west"))
         unnamed = stack.enter_context(Group("east", "west", identities={"lockd://west/*": ""}))
