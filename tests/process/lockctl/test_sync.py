@@ -377,4 +377,31 @@ def _():
         assert ok(cell.lockctl("ls", "bare")).split() == ["lost+found", "map", "module"]
 
 
+@case("--delete refuses the folder of a failed export, until an export to it succeeds")
+def _():
+    with setting() as (cell, source):
+        fill(source, {"a": "1", "d/b": "2", "d/c": "4", "e": "3"})
+        ok(cell.lockctl("import", source, "half"))
+        before, out = files_in(cell, "half"), source.with_name("out")
+        (out / "d/c").mkdir(parents=True)
+        fails(OTHER, cell.lockctl("export", "half", out), "in the way")
+        (out / "d/c").rmdir()
+        archive = shutil.make_archive(str(out), "tar", out)
+        for part, name in ((out, "half"), (out / "d", "half/d"), (archive, "half")):
+            fails(USAGE, cell.lockctl("import", "--delete", part, name), "export again")
+        assert files_in(cell, "half") == before
+        for part, name in ((out, "half-folder"), (archive, "half-archive")):
+            ok(cell.lockctl("import", part, name))
+            assert [node["name"] for node in lines_of(cell, "ls", name)] == ["a", "d", "e"]
+
+        ok(cell.lockctl("export", "half", out))
+        assert sorted(path.name for path in out.iterdir()) == ["a", "d", "e"]
+        changed = out.stat().st_mtime_ns
+        ok(cell.lockctl("export", "half", out))
+        assert out.stat().st_mtime_ns == changed
+        ok(cell.lockctl("put", "half/surplus", "x"))
+        ok(cell.lockctl("import", "--delete", out, "half"))
+        assert files_in(cell, "half") == before
+
+
 main()

@@ -385,6 +385,7 @@ def _():
         found = files_in(root / "out")
         assert 0 < len(found) < total
         assert all(found[name] == content + b"%d" % int(name) for name in found)
+        fails(USAGE, cell.lockctl("import", "--delete", root / "out", "halt"), "export again")
         # A killed export can leave this behind, and so a folder that is not complete.
         (root / "out" / ".lockctl-unfinished").write_bytes(b"x")
         fails(USAGE, cell.lockctl("import", root / "out", "halt2"), "interrupted")

@@ -38,6 +38,7 @@ struct export_run {
     struct tree_walk walk;
     const char *target;
     int folder; /* Below 0: the target is an archive. */
+    bool is_marked; /* This export has marked the folder as partial. */
     struct archive_target *archive;
     char why[ARCHIVE_WHY_MAX]; /* Why the archive can't be written. */
     struct list items;
@@ -101,6 +102,26 @@ static bool open_target(struct export_run *e)
     return !e->batch.stopped;
 }
 
+/* Marks the folder before its first file is written, so that the mark survives a kill or a full
+ * disk.  An export that finds nothing changed writes nothing. */
+static bool mark_folder(struct export_run *e)
+{
+    e->is_marked = e->is_marked || folder_set_partial(e->folder, /* is_partial= */ true);
+    return e->is_marked;
+}
+
+static void finish_target(struct export_run *e)
+{
+    const bool is_partial = e->batch.failures > 0 || e->batch.stopped;
+    if (e->folder < 0) {
+        if (!e->batch.stopped && !archive_target_finish(e->archive, is_partial)) {
+            fail_target(e, "", e->why);
+        }
+    } else if (!folder_set_partial(e->folder, is_partial) && !e->batch.stopped) {
+        fail_target(e, FOLDER_PARTIAL, strerror(errno));
+    }
+}
+
 static void write_item(struct export_run *e, const struct export_item *p, const void *content,
                        size_t size, uint64_t ttl_ms)
 {
@@ -119,7 +140,8 @@ static void write_item(struct export_run *e, const struct export_item *p, const 
     } else {
         written = directory
                       ? folder_add_directory(e->folder, p->path)
-                      : folder_write(e->folder, p->path, content, size, p->stat.modified_ms);
+                      : mark_folder(e) &&
+                            folder_write(e->folder, p->path, content, size, p->stat.modified_ms);
         if (!written) {
             fail_folder(e, p->path);
         }
@@ -239,7 +261,8 @@ static void add_node(struct export_run *e, const struct walk_item *item)
     } else if (folder_is_named(item->path, FOLDER_CONTENT)) {
         batch_refuse(&e->batch, item->path, EXIT_CONFLICT,
                      "lockctl export uses this name for the contents of directories");
-    } else if (e->folder >= 0 && folder_is_named(item->path, FOLDER_UNFINISHED)) {
+    } else if (e->folder >= 0 && (folder_is_named(item->path, FOLDER_UNFINISHED) ||
+                                  folder_is_named(item->path, FOLDER_PARTIAL))) {
         batch_refuse(
             &e->batch, item->path, EXIT_CONFLICT,
             "lockctl export uses this name for unfinished files; export to an archive");
@@ -333,10 +356,7 @@ static enum exit_code run(struct export_run *e, const char *name)
         batch_failed(&e->batch, name, rc, answer, /* creates= */ false);
     } else if (open_target(e)) {
         export_tree(e);
-        if (!e->batch.stopped && e->folder < 0 &&
-            !archive_target_finish(e->archive, /* is_partial= */ e->batch.failures > 0)) {
-            fail_target(e, "", e->why);
-        }
+        finish_target(e);
     }
     lockd_answer_free(answer);
     const enum exit_code code = batch_end(&e->batch, e->written + e->unchanged > 0);

@@ -90,6 +90,17 @@ bool folder_add_directory(int folder, const char *path)
     return directory >= 0;
 }
 
+bool folder_set_partial(int folder, bool is_partial)
+{
+    if (is_partial) {
+        /* An export may be allowed to write only to the folders below this one. */
+        return mkdirat(folder, FOLDER_PARTIAL, 0777) == 0 || errno == EEXIST || errno == EACCES ||
+               errno == EROFS;
+    }
+    return faccessat(folder, FOLDER_PARTIAL, F_OK, 0) != 0 ||
+           unlinkat(folder, FOLDER_PARTIAL, AT_REMOVEDIR) == 0;
+}
+
 static bool has_content(int file, uint64_t size, uint64_t checksum)
 {
     struct stat stat;

@@ -15,6 +15,9 @@
 
 /* The name of an unfinished file.  The next export overwrites it. */
 #define FOLDER_UNFINISHED ".lockctl-unfinished"
+/* An empty directory at the top of a folder whose export is running, or has failed.  It isn't a
+ * file, so that programs which read all exported files don't find it. */
+#define FOLDER_PARTIAL ".lockctl-partial-export"
 /* The file that has the content of the directory in which it is.  Archives have it, too. */
 #define FOLDER_CONTENT ".lockctl-directory"
 
@@ -28,6 +31,9 @@ int folder_open(const char *path);
 
 /* Creates a directory and its missing parents.  Returns false, with errno set, on failure. */
 bool folder_add_directory(int folder, const char *path);
+
+/* Creates or deletes FOLDER_PARTIAL.  Returns false, with errno set, on failure. */
+bool folder_set_partial(int folder, bool is_partial);
 
 /* Whether the folder has this file, with the same content. */
 bool folder_has(int folder, const char *path, uint64_t size, uint64_t checksum);

@@ -149,6 +149,26 @@ static void list_folder(struct import_list *list, const char *path, const char *
     free(version);
 }
 
+/* Whether the folder `real`, an absolute path, is a part of a partial export.  Another user's mark,
+ * as in /tmp, doesn't count. */
+static bool is_below_partial(const char *real)
+{
+    struct stat source, mark;
+    if (stat(real, &source) != 0) {
+        return false;
+    }
+    bool found = false;
+    char *above = batch_join("", real);
+    for (char *slash; !found && (slash = strrchr(above, '/')) != NULL && slash != above;) {
+        *slash = 0;
+        char *path = batch_join(above, FOLDER_PARTIAL);
+        found = lstat(path, &mark) == 0 && mark.st_uid == source.st_uid;
+        free(path);
+    }
+    free(above);
+    return found;
+}
+
 void import_folder_list(struct import_list *list)
 {
     /* Links in the source's name are followed once, so that all files are from the same folder.
@@ -158,6 +178,7 @@ void import_folder_list(struct import_list *list)
     list_folder(list, /* path= */ "", resolved ? real : list->source);
     if (resolved) {
         check_link(list, /* path= */ "", list->source, real);
+        list->is_partial |= is_below_partial(real);
     }
     free(real);
 }

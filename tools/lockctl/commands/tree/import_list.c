@@ -98,6 +98,10 @@ static bool is_foreign_acl(struct import_list *list, const char *path)
 struct import_entry *import_list_add(struct import_list *list, const char *path,
                                      enum lockd_kind kind, uint64_t size)
 {
+    if (kind == LOCKD_DIRECTORY && folder_is_named(path, FOLDER_PARTIAL)) {
+        list->is_partial = true;
+        return NULL;
+    }
     const char *why = check_name(list, path);
     if (why == NULL && kind == LOCKD_FILE && size > IMPORT_FILE_MAX) {
         why = "a file in a cell has at most 256 KiB";
@@ -258,7 +262,7 @@ static void list_archive(struct import_list *list, int fd)
     if (next == ARCHIVE_FILE_FAILED && !list->batch->stopped) {
         stop_archive(list);
     }
-    list->is_partial = next == ARCHIVE_FILE_OVER && archive_file_is_partial(archive);
+    list->is_partial |= next == ARCHIVE_FILE_OVER && archive_file_is_partial(archive);
     archive_file_free(archive);
 }
 

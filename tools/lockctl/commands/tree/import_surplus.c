@@ -130,7 +130,8 @@ void surplus_find(struct import_run *i)
     } else if (i->list.is_partial && count_due(i) > 0) {
         batch_refuse(&i->batch, i->list.source, EXIT_USAGE,
                      "its export failed for some nodes, so --delete could delete their copies; "
-                     "export again, or import without --delete");
+                     "export again, or import without --delete (a folder is marked by "
+                     FOLDER_PARTIAL " in it or above it)");
     }
 }
 
