@@ -12,7 +12,7 @@ import subprocess
 
 from harness.cell import FIRM, LOCKCTL, Cell, run
 from harness.certificates import Authority
-from harness.outcome import ok
+from harness.outcome import fails, ok
 from harness.programs import environment
 from harness.protection import ADMIN, HOST, USER
 from harness.rpc import Closed, Connection, RpcError
@@ -170,6 +170,52 @@ def _():
         assert ctl(cell, "credential", "list", "web") == ""
         done = cell.admin("credential", "revoke", "web")
         assert done.returncode == 66 and b"no such credential" in done.stderr, done
+
+
+def make_credentials(cell, principal, count):
+    """Returns the files of new credentials by their ids, in the order of the cell's listing."""
+    files = [cell.folder / f"{principal}.{number}" for number in range(count)]
+    for file in files:
+        ctl(cell, "credential", "create", "--file", file, principal)
+    return dict(sorted((file.read_text().split("_")[1], file) for file in files))
+
+
+def check_revoked(cell, *files):
+    for file in files:
+        fails(77, cell.lockctl("--credential", file, "ls"), UNKNOWN)
+
+
+@case("no lock blocks a revocation")
+def _():
+    with running() as cell:
+        files = make_credentials(cell, "web", 2)
+        locked = f"acl/credentials/{min(files)}"
+        ctl(cell, "acl", "grant", "shop", "web")
+        with started(cell, ADMIN, "lock", locked), \
+                started(cell, ADMIN, "lock", "acl/shop:write"), cell.master().connect() as web:
+            web.call("client.identify", credential=files[min(files)].read_text().strip())
+            wait_for("both locks", lambda: ctl(cell, "locks").count("exclusive") == 2)
+            done = cell.admin("credential", "revoke", "web")
+            assert all(number in ok(done) for number in files) and b"emptied" in done.stderr, done
+            assert is_closed(web)
+            check_revoked(cell, *files.values())
+            assert ctl(cell, "credential", "list", "web") == ""
+            ctl(cell, "acl", "revoke", "shop", "web")
+            assert "web" not in ctl(cell, "get", "acl/shop:write")
+
+
+@case("neither a failure nor the revocation of the caller's own credential spares the others")
+def _():
+    with running() as cell:
+        first, *others = make_credentials(cell, "web", 3).items()
+        ctl(cell, "put", "acl/strangers", "stranger")
+        ctl(cell, "acl", "set", "--read", "strangers", f"acl/credentials/{first[0]}")
+        fails(77, cell.admin("credential", "revoke", "web"), first[0])
+        check_revoked(cell, *dict(others).values())
+
+        files = make_credentials(cell, ADMIN, 3)
+        cell.lockctl("--credential", files[min(files)], "credential", "revoke", ADMIN)
+        check_revoked(cell, *files.values())
 
 
 @case("a new credential works at once at every replica")

@@ -19,6 +19,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define DIRECTORY "/ls/local/acl/credentials"
@@ -113,11 +114,24 @@ static FILE *open_output(const struct lockctl *ctl, const char *path)
     return out;
 }
 
+/* Deletes a credential's file.  A lock prevents that, but no write, and an empty file matches no
+ * secret. */
 static enum exit_code remove_file(const struct lockctl *ctl, const char *name)
 {
     struct lockd_answer *answer = NULL;
-    const enum lockd_rc rc = lockd_delete(ctl->client, /* session= */ NULL, name, LOCKD_ANY,
-                                          (int)ctl->timeout_ms, &answer);
+    enum lockd_rc rc = lockd_delete(ctl->client, /* session= */ NULL, name, LOCKD_ANY,
+                                    (int)ctl->timeout_ms, &answer);
+    if (rc == LOCKD_E_LOCKED) {
+        lockd_answer_free(answer);
+        answer = NULL;
+        rc = lockd_put(ctl->client, /* session= */ NULL, name, "", /* size= */ 0, LOCKD_ANY,
+                       (int)ctl->timeout_ms, &answer);
+        if (rc == LOCKD_OK) {
+            print_error(ctl, name,
+                        "the credential is revoked, but its file is locked and was only emptied; "
+                        "delete it later with lockctl rm");
+        }
+    }
     const enum exit_code code =
         rc == LOCKD_OK ? EXIT_DONE : report_failure(ctl, name, rc, answer, /* creates= */ false);
     lockd_answer_free(answer);
@@ -181,7 +195,9 @@ struct credential_scan {
     const char *principal; /* NULL: all principals. */
     bool revoke;
     size_t count;
-    bool is_unknown; /* Whether a revocation has had an unknown outcome. */
+    enum exit_code failure;      /* EXIT_UNKNOWN if any outcome is, else the first failure. */
+    char own[CREDENTIAL_ID + 1]; /* The id of the credential that lockctl uses; may be "". */
+    bool has_skipped_own;
 };
 
 static void print_one(const struct credential_scan *w, const char *id, const char *principal,
@@ -232,21 +248,36 @@ static enum exit_code visit(struct credential_scan *w, const char *id)
     return code;
 }
 
-/* While a cell of a group is down, each revocation has an unknown outcome.  That must not spare the
- * principal's other credentials. */
+/* One failure must not spare the principal's other credentials, unless no master answers.  While a
+ * cell of a group is down, for example, each revocation has an unknown outcome. */
+static enum exit_code visit_and_continue(struct credential_scan *w, const char *id)
+{
+    const enum exit_code code = visit(w, id);
+    if (w->failure == EXIT_DONE || code == EXIT_UNKNOWN) {
+        w->failure = code;
+    }
+    return w->revoke && code != EXIT_UNAVAILABLE ? EXIT_DONE : code;
+}
+
 static enum exit_code visit_each(void *context, const struct lockd_entry *entry)
 {
     struct credential_scan *w = context;
-    const enum exit_code code = visit(w, entry->name);
-    w->is_unknown = w->is_unknown || code == EXIT_UNKNOWN;
-    return code == EXIT_UNKNOWN ? EXIT_DONE : code;
+    if (strcmp(entry->name, w->own) == 0) {
+        w->has_skipped_own = true;
+        return EXIT_DONE;
+    }
+    return visit_and_continue(w, entry->name);
 }
 
+/* Visits lockctl's own credential last, because its revocation closes the connection. */
 static enum exit_code visit_all(struct credential_scan *w)
 {
-    const enum exit_code code = read_directory(w->ctl, DIRECTORY, /* options= */ NULL,
-                                               "there are no credentials yet", visit_each, w);
-    return w->is_unknown ? EXIT_UNKNOWN : code;
+    enum exit_code code = read_directory(w->ctl, DIRECTORY, /* options= */ NULL,
+                                         "there are no credentials yet", visit_each, w);
+    if (code == EXIT_DONE && w->has_skipped_own) {
+        code = visit_and_continue(w, w->own);
+    }
+    return w->failure != EXIT_DONE ? w->failure : code;
 }
 
 static enum exit_code list_credentials(struct lockctl *ctl, int argc, char **argv)
@@ -270,6 +301,20 @@ static bool take_id(const char *text, char ret_id[CREDENTIAL_ID + 1])
     return true;
 }
 
+static void find_own(struct credential_scan *w)
+{
+    const char *path = w->ctl->credential;
+    char text[CREDENTIAL_TEXT + 1], error[CREDENTIAL_ERROR_MAX];
+    struct credential_digest digest;
+    struct stat file;
+    /* A pipe can't be read twice. */
+    if (path != NULL && stat(path, &file) == 0 && S_ISREG(file.st_mode) &&
+        credential_read(path, text, error) && credential_parse(text, strlen(text), &digest)) {
+        snprintf(w->own, sizeof w->own, "%016" PRIx64, digest.id);
+    }
+    explicit_bzero(text, sizeof text);
+}
+
 static enum exit_code revoke_credentials(struct lockctl *ctl, int argc, char **argv)
 {
     parse_no_options(ctl, argc, argv);
@@ -287,6 +332,7 @@ static enum exit_code revoke_credentials(struct lockctl *ctl, int argc, char **a
     enum exit_code code = take_id(whose, id) ? visit(&w, id) : EXIT_DONE;
     if (code == EXIT_DONE && w.count == 0) {
         w.principal = whose;
+        find_own(&w);
         code = visit_all(&w);
     }
     if (code == EXIT_DONE && w.count == 0) {
