@@ -3,11 +3,13 @@
 
 import contextlib
 import json
+import re
 import shutil
 import sys
 import threading
 
 from harness.cell import FIRM, LOCKCTL, SANITIZED, Cell, run, shared_cell
+from harness.drill import Holder
 from harness.group import Group
 from harness.outcome import fails, ok
 from harness.protection import ADMIN
@@ -327,6 +329,21 @@ def _():
                 shop, team = (client.read("node.get", name=f"/ls/local/acl/{name}")["content"]
                               for name in ("shop:read", "team"))
                 assert "bob" not in shop and "left" in team, (shop, team)
+
+
+@case("a cell that is too full for a session deletes trees, and files under a lock")
+def _():
+    with Cell(1, **FIRM) as cell:
+        cell.start()
+        with cell.client() as client:
+            for name in ("small/a", "small/b/c", *(f"large/{n}" for n in range(130)), "guarded"):
+                client.call("node.put", name=f"/ls/local/{name}", content="x", parents=True)
+        with Holder({**cell.identity(None), "LOCKD_ENDPOINTS": cell.endpoints}, "held") as holder:
+            holder.granted()
+            fill(cell)
+            ok(cell.lockctl("rm", "-r", "small", "large"))
+            ok(cell.lockctl("rm", "--if-lock", holder.sequencer, "guarded"))
+        assert not re.search("small|large|guarded", ok(cell.lockctl("ls")))
 
 
 main()

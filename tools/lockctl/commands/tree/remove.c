@@ -4,8 +4,8 @@
  *
  * rm -r deletes a small tree by one transaction.  For a large one, or if anything in it can't
  * be deleted, it sends many requests at a time.  A directory is deleted when everything in it
- * is deleted, and stays if anything in it does.  The requests belong to a session, so a
- * fail-over doesn't interrupt them.
+ * is deleted, and stays if anything in it does.  The requests belong to a session, if the
+ * cell has room for one, so that a fail-over doesn't interrupt them.
  */
 #include "paxos/base/list.h"
 #include "tools/lockctl/cli/commands.h"
@@ -274,6 +274,8 @@ static void delete_node(struct removal *r, const char *name)
     if (rc == LOCKD_OK) {
         rc = opening_result(
             lockd_session_open(r->ctl->client, /* options= */ NULL, timeout_ms, &r->session));
+        /* A cell that is too full for another session still accepts deletions. */
+        rc = rc == LOCKD_E_OVERLOADED ? LOCKD_OK : rc;
     }
     if (rc != LOCKD_OK && !(rc == LOCKD_E_NO_NODE && r->force)) {
         batch_failed(&r->batch, name, rc, answer, /* creates= */ false);
@@ -362,7 +364,11 @@ static enum exit_code remove_node(struct lockctl *ctl, const char *name,
     struct lockd_op op = deletion_of(ctl, name);
     op.generation_given = line->if_generation != LOCKD_ANY;
     op.if_generation = op.generation_given ? line->if_generation : 0;
-    const enum lockd_rc rc = once_write(ctl, &op, &answer);
+    enum lockd_rc rc = once_write(ctl, &op, &answer);
+    if (rc == LOCKD_E_OVERLOADED && op.if_held != NULL && ctl->session == NULL) {
+        /* A cell that is too full for another session still accepts deletions. */
+        rc = lockd_write(ctl->client, /* session= */ NULL, &op, (int)ctl->timeout_ms, &answer);
+    }
     if (rc == LOCKD_E_NO_NODE && line->force) {
         /* There is nothing to delete. */
     } else if (rc != LOCKD_OK) {
