@@ -96,6 +96,16 @@ struct wire_group_link {
     WIRE_MEMBERS(WIRE_GROUP_LINK_ENTRIES)
 };
 
+#define WIRE_REVOCATION_LIST_ENTRIES(FIELD, OBJECT, LIST) \
+    FIELD(HEX, ca, "ca", REQUIRED, "A hash of the name and key id of the list's CA.") \
+    FIELD(NUMBER, issued_ms, "issued_ms", REQUIRED, "The Unix time at which it was issued.") \
+    FIELD(NUMBER, revoked, "revoked", REQUIRED, "The number of certificates on the list.")
+
+/* The version of a CA's revocation list that a replica uses. */
+struct wire_revocation_list {
+    WIRE_MEMBERS(WIRE_REVOCATION_LIST_ENTRIES)
+};
+
 #define WIRE_STATUS_ENTRIES(FIELD, OBJECT, LIST) \
     FIELD(TEXT, version, "version", REQUIRED, "The version of the replica's lockd.") \
     FIELD(TEXT, cell, "cell", REQUIRED, "The cell's name.") \
@@ -164,6 +174,8 @@ struct wire_group_link {
           "The number of commands that wait until clients drop cached names.") \
     FIELD(NUMBER, backup_ms_ago, "backup_ms_ago", OPTIONAL, \
           "The age of the newest good backup that was reported to this replica.") \
+    LIST(wire_revocation_list, revocation_lists, "revocation_lists", OPTIONAL, \
+         "For each CA, the oldest revocation list that a port of this replica uses.") \
     FIELD(NUMBER, stretch_ms, "stretch_ms", OPTIONAL, \
           "The longest lease that a loaded master may grant, while leases are stretched.") \
     FIELD(NUMBER, reservations, "reservations", OPTIONAL, \

@@ -13,6 +13,8 @@
 
 enum { GATEWAY_WARNINGS_MAX = 20 };
 
+enum { GATEWAY_REVOCATION_LISTS_MAX = 16 };
+
 struct gateway_config {
     const char *cell;
     paxos_id self;
@@ -31,6 +33,10 @@ struct gateway_config {
     /* Fills in the master's links to other cells, at most GROUP_CELLS_MAX, and returns their
      * number.  May be NULL itself. */
     uint32_t (*group_links)(void *context, struct wire_group_link *ret_links);
+
+    /* Fills in the revocation lists in use, at most GATEWAY_REVOCATION_LISTS_MAX, and returns
+     * their number.  May be NULL itself. */
+    uint32_t (*revocation_lists)(void *context, struct wire_revocation_list *ret_lists);
 
     /* Returns the totals of an overview.  May be NULL itself. */
     struct wire_totals (*totals)(void *context);

@@ -48,6 +48,7 @@ struct gateway {
     struct wire_member members[PAXOS_MEMBERS_MAX];
     struct wire_text warnings[GATEWAY_WARNINGS_MAX];
     struct wire_group_link group_links[GROUP_CELLS_MAX];
+    struct wire_revocation_list revocation_lists[GATEWAY_REVOCATION_LISTS_MAX];
     struct wire_overview overview;
     char cell_id[GATEWAY_HEX_SIZE], digest[GATEWAY_HEX_SIZE];
     struct wire_child children[LEASE_LIST_MAX];

@@ -131,6 +131,11 @@ void gateway_put_status(struct gateway *g, const struct service_status *status,
     r->members_count = paxos->members->count;
     r->warnings = g->warnings;
     r->warnings_count = put_warnings(g);
+    if (g->config.revocation_lists != NULL) {
+        r->revocation_lists = g->revocation_lists;
+        r->revocation_lists_count =
+            g->config.revocation_lists(g->config.context, g->revocation_lists);
+    }
     if (r->serving && g->config.group_links != NULL) {
         r->group_links = g->group_links;
         r->group_links_count = g->config.group_links(g->config.context, g->group_links);

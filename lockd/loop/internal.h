@@ -186,6 +186,9 @@ void loop_reopen_files(struct loop *l);
 /* The warning `at`, from 0; NULL: there are no more.  See `warnings` in cell.status. */
 const char *loop_warning(const struct loop *l, uint32_t at);
 
+/* See `revocation_lists` in struct gateway_config. */
+uint32_t loop_list_revocation_lists(const struct loop *l, struct wire_revocation_list *ret_lists);
+
 /* Call for each request.  Answers client.identify, and refuses clients without a principal.
  * False: the request is for the service. */
 bool loop_identify(struct loop *l, uint64_t client, uint64_t tag,

@@ -163,6 +163,11 @@ static uint32_t group_links(void *context, struct wire_group_link *ret_links)
     return loop_list_group_links(context, ret_links);
 }
 
+static uint32_t revocation_lists(void *context, struct wire_revocation_list *ret_lists)
+{
+    return loop_list_revocation_lists(context, ret_lists);
+}
+
 static uint64_t backup_ms_ago(void *context)
 {
     const struct loop *l = context;
@@ -474,6 +479,7 @@ static bool open_clients(struct loop *l, char ret_error[CONFIG_ERROR_MAX])
                                            .warning = warning,
                                            .backup_ms_ago = backup_ms_ago,
                                            .group_links = group_links,
+                                           .revocation_lists = revocation_lists,
                                            .totals = totals,
                                            .context = l};
     l->last_backup = last_backup_open(l->config->data_dir);

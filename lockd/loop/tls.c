@@ -138,6 +138,35 @@ const char *loop_warning(const struct loop *l, uint32_t at)
                                : loop_limits_warning(l, at - count - routes);
 }
 
+/* --------------------------------------------------------- revocation lists */
+
+static void note_lists(const struct tls_source *source, struct tls_list_versions *versions)
+{
+    if (source != NULL) {
+        tls_context_note_lists(tls_source_context(source), versions);
+    }
+}
+
+uint32_t loop_list_revocation_lists(const struct loop *l, struct wire_revocation_list *ret_lists)
+{
+    static_assert((int)TLS_LIST_VERSIONS_MAX <= (int)GATEWAY_REVOCATION_LISTS_MAX, "all fit");
+    struct tls_list_versions versions = {.count = 0};
+    for (uint32_t i = 0; i < l->config->listeners_count; i++) {
+        note_lists(l->files->ports[i], &versions);
+    }
+    note_lists(l->files->peers, &versions);
+    note_lists(l->files->other_cells, &versions);
+    note_lists(l->files->http, &versions);
+    for (uint32_t i = 0; i < versions.count; i++) {
+        const struct tls_list_version *v = &versions.of[i];
+        ret_lists[i] = (struct wire_revocation_list){
+            .ca = v->ca,
+            .issued_ms = v->issued_s > 0 ? (uint64_t)v->issued_s * 1000 : 0,
+            .revoked = v->revoked};
+    }
+    return versions.count;
+}
+
 /* ------------------------------------------------------------- certificates */
 
 /* `address` is where clients are sent, and they compare the certificate with its host. */

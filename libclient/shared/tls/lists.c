@@ -400,3 +400,51 @@ STACK_OF(X509_CRL) * tls_lists_all(const struct tls_lists *l)
     }
     return all;
 }
+
+/* ----------------------------------------------------------------- versions */
+
+static struct tls_list_version version_of(const struct revocation_list *list)
+{
+    const int revoked = sk_X509_REVOKED_num(X509_CRL_get_REVOKED(list->crl));
+    const ASN1_OCTET_STRING *key_id = list->key_id != NULL ? list->key_id->keyid : NULL;
+    uint64_t ca = X509_NAME_hash_ex(X509_CRL_get_issuer(list->crl), /* libctx= */ NULL,
+                                    /* propq= */ NULL, /* ok= */ NULL);
+    for (int i = 0; key_id != NULL && i < ASN1_STRING_length(key_id); i++) {
+        ca = ca * 257 + ASN1_STRING_get0_data(key_id)[i];
+    }
+    return (struct tls_list_version){
+        .ca = ca, .issued_s = term_of(list).from_s, .revoked = revoked > 0 ? (uint32_t)revoked : 0};
+}
+
+static void note_version(struct tls_list_versions *all, struct tls_list_version v, bool keep_older)
+{
+    for (uint32_t i = 0; i < all->count; i++) {
+        struct tls_list_version *known = &all->of[i];
+        if (known->ca == v.ca) {
+            const bool is_older = v.issued_s != known->issued_s ? v.issued_s < known->issued_s
+                                                                : v.revoked < known->revoked;
+            *known = is_older == keep_older ? v : *known;
+            return;
+        }
+    }
+    if (all->count < TLS_LIST_VERSIONS_MAX) {
+        all->of[all->count++] = v;
+    }
+}
+
+void tls_context_note_lists(const struct tls_context *context, struct tls_list_versions *versions)
+{
+    const struct tls_lists *l = context->lists;
+    struct tls_list_versions own = {.count = 0};
+    for (size_t i = 0; l != NULL && i < l->count; i++) {
+        const struct revocation_list *list = &l->lists[i];
+        /* The list of a dropped CA is carried over, but has no effect, and is never updated. */
+        if (!list->carried || (list->signer != NULL && is_in_use(l, list->signer))) {
+            /* All lists of a context apply together, so a CA's newest one counts. */
+            note_version(&own, version_of(list), /* keep_older= */ false);
+        }
+    }
+    for (uint32_t i = 0; i < own.count; i++) {
+        note_version(versions, own.of[i], /* keep_older= */ true);
+    }
+}

@@ -79,6 +79,21 @@ void tls_context_release(struct tls_context *context); /* Takes NULL. */
 
 struct tls_expiry tls_context_expiry(const struct tls_context *context);
 
+enum { TLS_LIST_VERSIONS_MAX = 16 };
+
+/* Which revocation list of each CA is in use.  Further CAs are left out. */
+struct tls_list_versions {
+    struct tls_list_version {
+        uint64_t ca; /* A hash of the CA's name and key id. */
+        int64_t issued_s;
+        uint32_t revoked; /* Orders the lists that were issued in the same second. */
+    } of[TLS_LIST_VERSIONS_MAX];
+    uint32_t count;
+};
+
+/* Adds the context's lists to `versions`.  Of two lists of one CA, the older one stays. */
+void tls_context_note_lists(const struct tls_context *context, struct tls_list_versions *versions);
+
 /* ------------------------------------------------------- files that change */
 
 /* A source loads a context, and reloads it when its files change.  Connections continue with

@@ -12,6 +12,7 @@ from harness.outcome import fails, ok
 from harness.tap import PATIENCE, main, wait_for
 
 UNAVAILABLE = 69
+OLDER_LIST = "has an older revocation list"
 FIRST = section("operating/tls.md", "In one minute")
 REVOKE = re.search(r"`(lockctl cert [^`]* revoke [^`]*)`",
                    section("operating/tls.md", "Renew and revoke"))[1]
@@ -78,7 +79,15 @@ def _():
         lost = drill.lock(web, "service/lost", lease="8s").granted()
         heir = drill.lock(other, "service/lost")
         revoke(drill, "client-web")
-        drill.distribute("crl.pem")
+        *updated, missed = drill.cell.replicas
+        for replica in updated:
+            drill.deliver(replica, "crl.pem")
+        drill.wait_loaded()
+        drill.wait_healthy()
+        assert re.findall(rf"replica (\d) {OLDER_LIST}", drill.health()) == [str(missed.number)]
+        drill.deliver(missed, "crl.pem")
+        drill.wait_loaded()
+        assert OLDER_LIST not in drill.health()
         check_refused(drill, web, "it was revoked")
         heir.granted()
         lost.process.wait(20 * PATIENCE)
@@ -134,6 +143,7 @@ def _():
 
         def check_step():
             drill.restart_all()
+            assert OLDER_LIST not in drill.health()
             for variables in revoked:
                 check_refused(drill, variables, "it was revoked")
             ok(drill.shell("lockctl ls", **forgotten))
@@ -164,6 +174,7 @@ def _():
         for variables in (forgotten, *revoked[:2]):
             check_refused(drill, variables, "doesn't trust its CA")
         check_refused(drill, revoked[2], "it was revoked")
+        assert OLDER_LIST not in drill.health()
         drill.restart_all()
         drill.release(*holders)
 

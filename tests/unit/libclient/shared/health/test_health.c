@@ -455,6 +455,41 @@ static void words_of_a_cell(void **state)
     health_free(&h);
 }
 
+static void older_revocation_lists(void **state)
+{
+    (void)state;
+    static const struct wire_revocation_list newest = {.ca = 1, .issued_ms = 2000, .revoked = 5};
+    static const struct {
+        const char *name;
+        struct wire_revocation_list list; /* Of the master.  Without a CA, it reports none. */
+        bool foreign, warns;
+    } lists[] = {
+        {"the same list", {1, 2000, 5}, .warns = false},
+        {"an earlier list, although longer", {1, 1000, 9}, .warns = true},
+        {"a shorter list of the same second", {1, 2000, 4}, .warns = true},
+        {"a list of another CA", {2, 1000, 0}, .warns = false},
+        {"a replica that reports no lists", {0, 0, 0}, .warns = false},
+        {"the newer list is in another cell", {1, 1000, 0}, .foreign = true, .warns = false},
+    };
+    struct health h = {.count = 0};
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        const struct wire_status one = {MASTER, .revocation_lists = &lists[i].list,
+                                        .revocation_lists_count = lists[i].list.ca != 0},
+                                 other = {FOLLOWER, .revocation_lists = &newest,
+                                          .revocation_lists_count = 1};
+        const struct health_answer answers[] = {
+            ANSWER(1, .status = &one), ANSWER(2, .status = &other, .foreign = lists[i].foreign)};
+        const char *const findings[FINDINGS] = {
+            lists[i].warns     ? "1: has an older revocation list than replica 2"
+            : lists[i].foreign ? "0: belongs to another cell"
+                               : NULL};
+        health_judge_cell(&h, &one, answers, 2);
+        assert_int_equal(h.verdict, HEALTH_HEALTHY);
+        check_findings(lists[i].name, &h, findings);
+    }
+    health_free(&h);
+}
+
 /* What a reader can copy. */
 static void commands_of_findings(void **state)
 {
@@ -477,6 +512,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(words_of_one_replica),
         cmocka_unit_test(words_of_a_cell),
+        cmocka_unit_test(older_revocation_lists),
         cmocka_unit_test(commands_of_findings),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
