@@ -203,7 +203,9 @@ static void try_next(struct connection *c)
 static void use_addresses(struct connection *c, struct addrinfo *list)
 {
     c->addresses = c->next_address = list;
-    c->unroutable = list != NULL;
+    /* A name that doesn't exist may be that of a dead container, but a silent name service is the
+     * fault of this machine. */
+    c->unroutable = list != NULL || strcmp(c->why, gai_strerror(EAI_AGAIN)) == 0;
     try_next(c);
 }
 

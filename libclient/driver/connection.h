@@ -58,7 +58,7 @@ struct connection {
     /* The connection failed because of TLS, the credential, or the permissions of a local
      * socket. */
     bool refused;
-    bool unroutable; /* The connection failed because none of the host's addresses has a route. */
+    bool unroutable; /* The connection failed for lack of a route or a name service. */
     enum tls_fault fault; /* If the connection failed because of TLS, the kind of failure. */
 };
 

@@ -125,8 +125,9 @@ static void judge(struct health *h, const struct evidence *e, const struct healt
                      e->refusal->endpoint, e->refusal->trouble, advice_of(e->refusal));
     } else if (!e->has_route) {
         health_begin(h, HEALTH_UNKNOWN,
-                     "the cell may be healthy, but this machine has no route to any endpoint; "
-                     "check the endpoints and its network, or ask from another machine");
+                     "the cell may be healthy, but this machine has no route to any endpoint, or "
+                     "no name service; check the endpoints and its network, or ask from another "
+                     "machine");
     } else if (e->answered == 0) {
         health_begin(h, HEALTH_DOWN,
                      "no replica answers this client; check on the replicas' machines whether "

@@ -116,6 +116,8 @@ def _():
     with shared_cell(**FIRM) as cell:
         unconfirmed("unknown", partial(run, *isolated, LOCKCTL, "--endpoints", cell.endpoints),
                     "no route")
+        unconfirmed("unknown", partial(run, *isolated, LOCKCTL, "--endpoints", "a.invalid:7401"),
+                    "no name service")
 
 
 @case("the status in JSON tells a refused certificate from other errors")
