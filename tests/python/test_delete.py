@@ -124,7 +124,33 @@ def test_tasks(endpoints):
     assert asyncio.run(work()) is False
 
 
+def test_child_that_runs_beside_the_holder_doesnt_delete(endpoints):
+    async def work():
+        async def handler():
+            try:
+                await cell.delete("delete/beside")
+            finally:
+                ended.set()
+
+        async with lockd.aio.connect(endpoints) as cell, cell.lock("delete/beside") as held:
+            ended, child = asyncio.Event(), asyncio.create_task(handler())
+            await ended.wait()
+            with pytest.raises(lockd.NotAcquired):
+                await child
+            held.check()
+
+    asyncio.run(work())
+
+
+async def in_a_group(call):
+    if not hasattr(asyncio, "TaskGroup"):
+        return await call
+    async with asyncio.TaskGroup() as group:
+        group.create_task(call)
+
+
 @pytest.mark.parametrize("child", [
+    in_a_group, lambda call: asyncio.wait([asyncio.create_task(call)]),
     asyncio.gather, asyncio.shield, asyncio.create_task, lambda call: asyncio.wait_for(call, 600),
     lambda call: asyncio.gather(asyncio.wait_for(call, 600))])
 def test_child_of_the_holder_deletes(endpoints, child):

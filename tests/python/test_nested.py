@@ -113,7 +113,7 @@ def test_block_that_another_thread_ends_can_be_awaited(cell, monkeypatch, way, p
             yield
 
     def release():
-        if way != "release":  # That request first waits outside the queue.
+        if way not in ("generator", "release"):  # Those requests first wait outside the queue.
             wait_claims(cell, name, 1, 1)
         end()
 
@@ -185,6 +185,9 @@ def test_with_statement_is_recognized_among_other_threads(endpoints):
         for outer in (lambda: client.lock("nested/busy"), contextlib.contextmanager(holding),
                       lambda: client.lock("nested/busy").acquire()):
             with outer(), pytest.raises(lockd.SelfDeadlock):
+                client.lock("nested/busy").acquire()
+        for _ in holding():
+            with pytest.raises(lockd.SelfDeadlock):
                 client.lock("nested/busy").acquire()
         asyncio.run(in_a_task())
 

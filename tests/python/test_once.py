@@ -10,9 +10,10 @@ import functools
 import inspect
 import itertools
 import json
+import pathlib
 import threading
 import time
-from concurrent.futures import Future, ThreadPoolExecutor, as_completed
+from concurrent.futures import ThreadPoolExecutor, as_completed
 from typing import Any, List, Optional
 
 import pytest
@@ -169,17 +170,6 @@ def test_job_that_would_run_later_is_refused(job: Any) -> None:
         lockd.once("once/later", every=3600)(job)
 
 
-class FailsWhenAwaited(Future):
-    def exception(self, timeout=None):
-        if not self.done():
-            self.set_exception(ZeroDivisionError())
-        return super().exception(timeout)
-
-    def add_done_callback(self, callback):
-        self.exception()
-        super().add_done_callback(callback)
-
-
 def test_work_that_a_job_returns_isnt_done(endpoints: str) -> None:
     async def in_asyncio(job: Any) -> None:
         async def wrapper() -> Any:
@@ -190,25 +180,21 @@ def test_work_that_a_job_returns_isnt_done(endpoints: str) -> None:
 
     with lockd.connect(endpoints) as cell:
         decorate = lockd.once("once/returned", every=3600, cell=cell)
-        for job in (lambda: coroutine(), lambda: [coroutine(), coroutine()],
-                    lambda: {"rest": (1, coroutine())}, lambda: map(coroutine, "ab")):
+        for job in (lambda: coroutine(), lambda: generator(), lambda: async_generator(),
+                    contextlib.contextmanager(generator), lambda: [coroutine(), coroutine()],
+                    lambda: enumerate(generator()), lambda: {"rest": (1, generator())},
+                    lambda: itertools.islice(generator(), 5)):
             with pytest.raises(TypeError, match="without the lock"):
                 decorate(job)()
             with pytest.raises(TypeError, match="without the lock"):
                 asyncio.run(in_asyncio(job))
-        for job in (lambda: async_generator(), contextlib.contextmanager(generator),
-                    functools.wraps(generator)(lambda: generator())):
-            with pytest.raises(TypeError, match="without the lock"):
-                decorate(job)()
-        with pytest.raises(ZeroDivisionError):
-            decorate(lambda: (1 / number for number in (1, 0)))()
         with pytest.raises(TypeError, match="Task"):
             asyncio.run(in_asyncio(lambda: asyncio.create_task(coroutine())))
         with ThreadPoolExecutor(1) as thread, pytest.raises(ZeroDivisionError):
             decorate(lambda: thread.submit(lambda: 1 / 0))()
         with ThreadPoolExecutor(1) as thread:
             def several() -> Any:
-                return [thread.submit(int), FailsWhenAwaited()]
+                return [thread.submit(time.sleep, 0.05), thread.submit(lambda: 1 / 0)]
 
             with pytest.raises(ZeroDivisionError):
                 decorate(several)()
@@ -250,7 +236,9 @@ async def test_iterator_in_a_result_runs_under_the_lock(client, name):
              (lambda held: map(lambda _: held.valid_for > 0, "ab"), list),
              (lambda held: itertools.islice(work(held), 5), list),
              (lambda held: enumerate(work(held)), lambda result: list(dict(result).values())),
-             (lambda held: itertools.groupby(work(held)), lambda result: list(next(result)[1])),
+             (lambda held: (each for each in in_a_pool(held)), list),
+             (lambda held: pathlib.Path(__file__).parent.glob("test_once.p[y]"),
+              lambda result: [path.exists() for path in result] * 2),
              (lambda held: {"a": [(1, work(held))]}, lambda result: list(result["a"][0][1]))]
     for number, (function, items) in enumerate(cases):
         job = once(client, f"{name}/{number}", function)
@@ -259,7 +247,7 @@ async def test_iterator_in_a_result_runs_under_the_lock(client, name):
 
 
 @both_shells
-async def test_failures_among_finished_results_are_the_callers(client, name):
+async def test_failure_in_a_result_is_the_jobs(client, name):
     def mapped(held):
         with ThreadPoolExecutor(1) as pool:
             return pool.map(lambda number: 1 / number, (1, 0))
@@ -268,37 +256,21 @@ async def test_failures_among_finished_results_are_the_callers(client, name):
         with ThreadPoolExecutor(1) as pool:
             return [pool.submit(lambda: 1 / 0)]
 
-    results = await done(once(client, f"{name}/map", mapped)())
-    assert next(results) == 1
-    with pytest.raises(ZeroDivisionError):
-        next(results)
-    assert (await done(once(client, f"{name}/list", listed)()))[0].exception()
-    for each in ("map", "list"):
-        assert await done(once(client, f"{name}/{each}", mapped)()) is None
+    for job in (mapped, listed, lambda held: (1 / number for number in (1, 0))):
+        with pytest.raises(ZeroDivisionError):
+            await done(once(client, name, job)())
 
 
 @both_shells
-async def test_endless_iterator_is_returned(client, name, monkeypatch, caplog):
-    monkeypatch.setattr("lockd.results.ITEMS_MAX", 3)
-    result = await done(once(client, name, lambda held: map(str, itertools.count()))())
-    assert "".join(itertools.islice(result, 5)) == "01234" and "without the lock" in caplog.text
-
-
-def test_async_results(endpoints):
-    async def job(held):
-        async def rows():
-            yield held.valid_for > 0
-
-        cancelled = asyncio.create_task(asyncio.Event().wait())
-        cancelled.cancel()
-        return rows(), cancelled
-
-    async def work():
-        async with lockd.aio.connect(endpoints) as cell:
-            rows, _ = await lockd.aio.once("once/rows", 3600, cell=cell)(job)()
-            assert [row async for row in rows] == [True]
-
-    asyncio.run(work())
+async def test_iterator_that_cant_be_listed_is_refused(client, name):
+    for job in (lambda held: map(str, itertools.count()),
+                lambda held: (line for line in iter(threading.Event().wait, None)),
+                lambda held: (pair for pair in itertools.groupby("aabb")),
+                lambda held: (item for item in generator()),
+                lambda held: (coroutine() for _ in "ab"),
+                lambda held: contextlib.contextmanager(generator)()):
+        with pytest.raises(TypeError, match="without the lock"):
+            await done(once(client, name, job)())
 
 
 @both_shells
@@ -310,10 +282,13 @@ async def test_decorators_below_once_get_held_as_they_accept_it(client, name):
         return plain(day, held)
 
     shell, job = (lockd, plain) if isinstance(client, lockd.Cell) else (lockd.aio, awaited)
+    keyword = "held"
     positional = functools.wraps(job)(lambda *arguments: job(*arguments))
     for number, wrapper in enumerate([
             lambda *arguments, **named: job(*arguments, held=named["held"]),
             lambda *arguments, **named: arguments[1].token and job(*arguments, **named),
+            lambda *arguments, **named: job(*arguments),
+            lambda *arguments, **named: job(*arguments, **{keyword: named[keyword]}),
             lambda day, **named: job(day, **named),
             lambda day, lock, **named: job(day, lock), lambda day, held, /: job(day, held),
             positional, None]):

@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import contextlib
-import dis
 import functools
 import inspect
 from typing import Any, Callable, Dict, List, Optional, Tuple, TypeVar
@@ -85,8 +84,8 @@ class Function:
 
 
 class Job(Function):
-    """A function that once() decorates.  It gets `held` as a keyword, where a decorator below
-    once() can read it, unless the function or such a decorator expects it by position."""
+    """A function that once() decorates.  It gets `held` by position, unless a decorator below
+    once() expects the keyword."""
 
     def call(self, held: object, arguments: Tuple[object, ...], named: Dict[str, object]) -> Any:
         if self._position is None or self._needs_position(self._position, arguments, named):
@@ -106,20 +105,18 @@ class Job(Function):
                 by_position = _binds(bind, (*arguments[:at], None, *arguments[at:]), named)
                 if by_position != _binds(bind, arguments, {**named, "held": None}):
                     return by_position
-        return any(map(_takes_arguments_apart, wrappers))
+        return not any(map(_mentions_held, wrappers))
 
 
-def _takes_arguments_apart(wrapper: Callable[..., Any]) -> bool:
-    """Whether a wrapper indexes or unpacks its *arguments, and looks for no keyword `held`."""
-    code = getattr(wrapper, "__code__", None)
-    if code is None or "held" in code.co_consts:
-        return False
-    name = inspect.getargs(code).varargs
-    steps = list(dis.get_instructions(code))
-    return any(load.opname.startswith(("LOAD_FAST", "LOAD_DEREF")) and load.argval == name
-               and (use.opname.startswith("UNPACK_")
-                    or (use.opname in ("LOAD_CONST", "LOAD_SMALL_INT") and type(use.argval) is int))
-               for load, use in zip(steps, steps[1:]))
+def _mentions_held(wrapper: Callable[..., Any]) -> bool:
+    """Whether a wrapper has the string "held", as for kwargs["held"]."""
+    function = wrapper if inspect.isfunction(wrapper) else type(wrapper).__call__
+    values = [*getattr(getattr(function, "__code__", None), "co_consts", ()),
+              *getattr(wrapper, "__dict__", {}).values()]
+    for cell in getattr(function, "__closure__", None) or ():
+        with contextlib.suppress(ValueError):  # The variable has no value.
+            values.append(cell.cell_contents)
+    return any(isinstance(value, str) and value == "held" for value in values)
 
 
 def _binds(bind: Callable[..., object], arguments: Tuple[object, ...], named: Dict[str, object]

@@ -2,14 +2,16 @@
 """Tells a lock in a `with` statement from one that the program may hand to another thread.
 
 A `with` statement can't end while its own body waits.  An ExitStack or a call of __enter__() gives
-no such guarantee.  Only the caller's bytecode shows the difference.  Unknown bytecode counts as a
-call, so a nested request then waits instead of raising SelfDeadlock.
+no such guarantee, unless it is part of a context manager whose `with` statement is still in its
+body.  Only the caller's bytecode shows that.  With unknown bytecode, such a nested request waits
+instead of raising SelfDeadlock.
 """
 
 from __future__ import annotations
 
 import dis
 import functools
+import inspect
 import itertools
 import sys
 from types import CodeType, FrameType
@@ -20,9 +22,22 @@ Callers = Dict[int, Tuple[CodeType, int]]
 
 DEPTH_MAX = 16  # Frames between a `with` statement and the lock, as of other context managers.
 
+_ENTER = {"__enter__", "__aenter__"}
+# Code that may be a part of a context manager: a generator, or a wrapper with *arguments.
+_BETWEEN = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR | inspect.CO_VARARGS
 _WITH = ("SETUP_WITH", "BEFORE_WITH", "BEFORE_ASYNC_WITH")
 _AWAIT = ("GET_AWAITABLE", "LOAD_CONST", "EXTENDED_ARG", "SEND", "YIELD_FROM", "YIELD_VALUE",
           "RESUME", "JUMP_BACKWARD_NO_INTERRUPT", "CLEANUP_THROW", "END_SEND")
+
+
+def is_entered_by_call() -> bool:
+    """Whether an ExitStack or a call of __enter__() is entering the caller's block."""
+    for frame in _stack():
+        code, module = frame.f_code, frame.f_globals.get("__name__", "")
+        if (module.partition(".")[0] != "lockd" and code.co_name not in _ENTER
+                and not code.co_flags & _BETWEEN):
+            return not _ENTER.isdisjoint(code.co_names)
+    return False
 
 
 def callers() -> Callers:

@@ -21,7 +21,7 @@ import weakref
 from typing import (Any, ContextManager, Dict, Generic, Iterator, List, Optional, Protocol,
                     Sequence, Tuple, TypeVar, Union, cast)
 
-from lockd import acquire, core, frames, waiting
+from lockd import acquire, core, frames, tasks, waiting
 from lockd.errors import LockLost
 from lockd.names import encode, full_name, path_in_cell
 
@@ -36,7 +36,8 @@ _entered: contextvars.ContextVar[Tuple[weakref.ref[Grant], ...]] = contextvars.C
 Moment = Tuple["weakref.ref[object]", int]
 _moments = itertools.count()
 # The running code and the threads and tasks from which it has inherited its context, each with its
-# last moment before that.  A child may delete the file of a lock that its parent held by then.
+# last moment before that.  A child may delete the file of a lock that its parent held by then,
+# while the parent waits for it.
 _family: contextvars.ContextVar[Tuple[Moment, ...]] = contextvars.ContextVar(
     "lockd-family", default=())
 
@@ -98,7 +99,7 @@ class Holding:
     def _enter(self) -> None:
         """Assigns the locks to this thread or task, until they are released."""
         outermost = [held for held in self._members if held._outer is None]
-        callers = frames.callers()
+        callers = frames.callers() if frames.is_entered_by_call() else None
         for held in outermost:
             held._adopt()
             held._callers = callers
@@ -154,7 +155,7 @@ class Grant(Holding, core.Holder):
         self._pid = os.getpid()
         self._deleted = False  # The program deletes the lock's file, or has done so.
         self._was_ended = False  # When it was given up, an operator had ended its session.
-        self._callers: frames.Callers = {}  # When its block was entered.
+        self._callers: Optional[frames.Callers] = None  # If a call has entered its block.
         self._request: Optional[Moment] = None  # Of lock(), if another task has called that.
         self._path = lock.options.path
         self._sets: Tuple[weakref.ref[Grants[Any]], ...] = ()  # They are lost with this lock.
@@ -367,7 +368,7 @@ def sequencers_of(guard: Union[Holding, str]) -> List[bytes]:
 
 def _own_lock(session: core.Session, path: bytes, guard: Guard) -> Optional[Grant]:
     """The lock that a delete of this path may end: its guard, this thread's or task's, or one that
-    its parent held when it was started."""
+    its waiting parent held when it was started."""
     if isinstance(guard, Holding):
         guard = next((each._outer or each for each in guard._members if each._path == path), None)
     held: Optional[Grant] = guard if isinstance(guard, Grant) else None
@@ -382,8 +383,16 @@ def _own_lock(session: core.Session, path: bytes, guard: Guard) -> Optional[Gran
         for locks in () if user is None else (session.by_user, session.by_requester):
             held = locks.get((path, id(user)))
             if held is not None and held._lock is not None and held._belongs_to(user, moment):
-                return cast(Grant, held)
+                return cast(Grant, held) if _acts_for(user) else None
     return None
+
+
+def _acts_for(parent: object) -> bool:
+    """A task that runs beside its parent, such as a server's handler, would end the lock behind the
+    parent's back.  A thread inherits a context only on purpose, as from asyncio.to_thread()."""
+    child = current_user()
+    return (child is waiting.current_user() or not hasattr(parent, "add_done_callback")
+            or tasks.waits_for(parent, child))
 
 
 def deleting(session: core.Session, name: str, guard: Guard, native: Any) -> ContextManager[None]:

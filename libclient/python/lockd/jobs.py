@@ -11,14 +11,14 @@ import json
 import logging
 import os
 import socket
-from typing import TYPE_CHECKING, Any, Callable, Optional, Protocol, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Callable, Optional, Protocol, TypeVar, cast, overload
 
 from lockd.cell import Cell, connect
 from lockd.decorator import Job, Unrelated, calls_one
 from lockd.errors import Invalid, NotAcquired, WaitEnded
 from lockd.held import Held
 from lockd.options import milliseconds
-from lockd.results import Finishing, finish, refusal
+from lockd.results import computed, futures_in, refusal, refuse_unfinished
 from lockd.values import File
 
 if TYPE_CHECKING:
@@ -97,13 +97,10 @@ def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Opti
 
     `every` is the time between two runs, in seconds.  The other hosts wait, take over if the first
     one fails, and else return None.  They wait for `timeout` seconds, by default half of `every`.
-    If the function raises, it doesn't count as done.
-
-    A coroutine or generator function would run after the lock is given back, so it raises
-    TypeError, as does a job that returns an unfinished coroutine or task.  Other work in the result
-    is finished under the lock, and its failure is the job's: the call waits for the futures of an
-    executor, and replaces a generator, `map` or `filter` with a generator over its items.  Failed
-    futures are ordinary results if the job returns a collection in which all futures are done.
+    If the function raises, it doesn't count as done.  A coroutine or generator would run after the
+    lock is given back, so a function that is or returns one raises TypeError.  If it returns
+    futures of an executor, or the result of its map(), the lock is held until they are done.  A
+    generator expression, `map` or `filter` over data in memory is computed under the lock.
 
     The function gets the lock if it has a parameter `held`.  A long job calls held.check() before
     each step.  The lock's file tells when the job was last begun, and where.  Without `cell`, each
@@ -122,8 +119,7 @@ def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Opti
 
         def run(*arguments: object, **named: object) -> Optional[R]:
             def job(held: Held) -> R:
-                result = decorated.call(held, arguments, named)
-                return cast(R, _wait(finish(name, function, result, held.check, awaited=False)))
+                return cast(R, decorated.call(held, arguments, named))
 
             wait = every / 2 if timeout is None else timeout
             if cell is not None:
@@ -148,18 +144,15 @@ def _run(cell: Cell, name: str, every: float, timeout: float, job: Callable[[Hel
         record = cell.get(name)
         if is_done(record, every, called):
             return None
-        result = job(held)
+        result: R = _awaited(computed(_awaited(job(held))))
+        refuse_unfinished(name, result, awaitable=True)
         held.check()
         cell.put(name, mark_of(called), if_generation=record.generation)
         return result
 
 
-def _wait(steps: Finishing) -> Any:
-    while True:
-        try:
-            future = next(steps)
-        except StopIteration as done:
-            return done.value
-        if future is not None:
-            with contextlib.suppress(concurrent.futures.CancelledError):
-                future.exception()
+def _awaited(result: R) -> R:
+    for future in futures_in(result):
+        with contextlib.suppress(concurrent.futures.CancelledError):
+            future.exception()  # Waits.
+    return result

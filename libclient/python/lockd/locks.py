@@ -167,8 +167,8 @@ class Locks:
         token, and the block that ends last releases the lock.  Other threads, child tasks and
         forked processes wait as usual.  Without it, a nested wait raises SelfDeadlock, also through
         another cell object, or NotAcquired when its timeout is over.  Other threads and tasks first
-        get two seconds to release the lock.  If there are any, and the lock isn't in a `with`
-        statement of the caller, as with an ExitStack, the request logs a warning and waits.
+        get two seconds to release the lock.  If there are any, and the block was entered by an
+        ExitStack or a call of __enter__(), the request logs a warning and waits.
 
         `@cell.lock("backup")` runs each call of a function under the lock.  `name` may then be a
         function, which gets the arguments of the call and returns the name.

@@ -25,8 +25,8 @@ foreach file : [
   'copying.py', 'core.py', 'decorator.py', 'ephemeral.py', 'errors.py', 'exits.py', 'fence.py',
   'files.py', 'frames.py', 'grant.py', 'green.py', 'health.py', 'held.py', 'jobs.py', 'lockctl.py',
   'locks.py', 'mirror.py', 'names.py', 'operations.py', 'options.py', 'pipes.py', 'py.typed',
-  'registration.py', 'request.py', 'results.py', 'session.py', 'streams.py', 'threads.py',
-  'tree.py', 'values.py', 'waiting.py', 'writes.py', 'written.py',
+  'registration.py', 'request.py', 'results.py', 'session.py', 'streams.py', 'tasks.py',
+  'threads.py', 'tree.py', 'values.py', 'waiting.py', 'writes.py', 'written.py',
 ]
   import('fs').copyfile(file, install: true, install_dir: python_dir)
 endforeach

@@ -153,7 +153,8 @@ def _stay_held(blocking: Sequence[Grant], options: LockOptions) -> Steps[bool]:
         blocking = [held for held in blocking if held._levels]
         if len(blocking) < places:
             return False
-        in_statements = sum(frames.is_within(held._callers) for held in blocking) >= places
+        in_statements = places <= sum(held._callers is None or frames.is_within(held._callers)
+                                      for held in blocking)
         is_alone = _is_alone()
         if in_statements and is_alone and not _is_task():  # A loop may also have timers.
             break

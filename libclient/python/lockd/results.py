@@ -1,36 +1,31 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Finishes the work that a job of once() has left in its result, while the job has its lock.
+"""The work that a job of once() has left in its result, which must not run without the lock.
 
-A generator may format finished results, or do the job's real work, and nothing shows which.  A
-refusal would make every host repeat the first kind of job, and the second kind would run without
-the lock if it were returned as it is.  So it runs to its end here, and the caller gets its items.
+A generator expression over a list may format finished results, or do the job's real work, and
+nothing shows which.  So it is computed under the lock.  Other unfinished work is refused, because
+it may never end.
 """
 
 from __future__ import annotations
 
+import collections
 import concurrent.futures
 import gc
 import inspect
 import itertools
-import logging
-import time
-from typing import (Any, AsyncIterator, Callable, Dict, Generator, Iterable, Iterator, List,
-                    Optional, Tuple)
+from typing import Any, Dict, Iterable, Iterator, List, Tuple
 
-from lockd.core import log
-from lockd.decorator import is_future
-
-# Yields a future to wait for, an async generator to get the next item of, or None to let an event
-# loop run.  The shell sends the item, or END.
-Finishing = Generator[Any, Any, Any]
-END = object()
-
-ITEMS_MAX = 1_000_000  # Of one iterator, which may be endless.
-TURN = 0.05  # Seconds for which an iterator may block an event loop, which sends the KeepAlives.
+from lockd.decorator import is_future, stop_if_unfinished
 
 _CONTAINERS = (list, tuple, set, frozenset, dict)
-_HOLDERS: Tuple[type, ...] = (
-    *_CONTAINERS, enumerate, zip, map, filter, type(iter([])), type(iter(())))
+_SAMPLES: Tuple[Iterable[object], ...] = (
+    [], (), set(), {}, {}.values(), {}.items(), range(0), "", "\xff", b"", collections.deque())
+_ADAPTERS = (enumerate, zip, map, filter, reversed, type(reversed([])),
+             *(type(iter(sample)) for sample in _SAMPLES))
+# These never end, or have items that the next item invalidates.
+_NOT_LISTABLE = (itertools.count, itertools.cycle, itertools.repeat, itertools.groupby)
+# Their generators, such as those of Executor.map() and Path.glob(), only deliver results.
+_LIBRARIES = ("concurrent", "multiprocessing", "glob", "os", "pathlib")
 
 
 def refusal(name: str, what: str) -> TypeError:
@@ -38,160 +33,102 @@ def refusal(name: str, what: str) -> TypeError:
                      "work in the function, and use lockd.aio.once for an async def")
 
 
-def finish(name: str, function: Callable[..., Any], result: Any, check: Callable[[], None],
-           awaited: bool) -> Finishing:
-    """Returns the result for the job's caller.  Raises if the job has failed, or has returned work
-    that can't be finished here.  `check` raises if the lock is lost."""
-    body = getattr(result, "gen", None) if type(result).__module__ == "contextlib" else result
-    if inspect.isgenerator(body) or inspect.isasyncgen(body):
-        code = body.gi_code if inspect.isgenerator(body) else getattr(body, "ag_code")
-        if code is getattr(inspect.unwrap(function), "__code__", None):  # Below a decorator.
-            raise refusal(name, "is a generator")
-    if (not awaited and inspect.isawaitable(result) and not is_future(result)
-            and not inspect.iscoroutine(result)):
-        raise refusal(name, f"has returned a {type(result).__name__}")
-    work = _Work(name, check, awaited)
-    finished = yield from work.finish(result)
-    # A failure that was known when the job returned is a part of its results, unless it is all.
-    if work.has_waited or (is_future(result) and not result.cancelled()):
-        for future in work.futures.values():
-            future.result()
-    return finished
+def futures_in(result: object) -> List[concurrent.futures.Future[Any]]:
+    """The executor futures.  Their threads can't be stopped, so the job waits with its lock."""
+    return [part for part in _parts_of(result) if isinstance(part, concurrent.futures.Future)]
 
 
-class _Work:
-    def __init__(self, name: str, check: Callable[[], None], awaited: bool) -> None:
-        self.futures: Dict[int, Any] = {}
-        self.has_waited = False
-        self._name = name
-        self._check = check
-        self._awaited = awaited
-        self._finished: Dict[int, Tuple[Any, Any]] = {}  # By id(): an object, and its replacement.
+def computed(result: Any) -> Any:
+    """The result, with each generator expression, `map` and `filter` over data in memory replaced
+    by an iterator over its items.  Lists and dictionaries are changed in place."""
+    replacements: Dict[int, Tuple[Any, Any]] = {}  # The original keeps its id() from being reused.
 
-    def finish(self, value: Any) -> Finishing:
-        """Returns the value, or its replacement."""
-        if id(value) in self._finished:
-            return self._finished[id(value)][1]
+    def replace(value: Any) -> Any:
+        if id(value) not in replacements:
+            replacements[id(value)] = value, value
+            replacements[id(value)] = value, compute(value)
+        return replacements[id(value)][1]
+
+    def compute(value: Any) -> Any:
         parts = _parts_of(value)
-        yield from self._wait(parts)
-        if not any(map(_is_lazy, parts)):
+        if not any(map(_is_expression, parts)):
             return value
-        self._finished[id(value)] = value, value
-        finished = yield from (self._finish_items(value) if type(value) in _CONTAINERS
-                               else self._drain(value))
-        self._finished[id(value)] = value, finished
-        return finished
+        if type(value) is dict:
+            value.update({key: replace(item) for key, item in value.items()})
+        elif type(value) is list:
+            value[:] = map(replace, value)
+        elif type(value) in _CONTAINERS:
+            return type(value)(map(replace, value))
+        elif all(_is_listable(part) for part in parts if isinstance(part, Iterator)):
+            items = replace(list(value))
+            return _replay(items) if inspect.isgenerator(value) else iter(items)
+        return value
 
-    def _wait(self, parts: List[Any]) -> Finishing:
-        """An executor's threads can't be stopped, so the job waits for them with its lock."""
-        futures = {id(part): part for part in parts if is_future(part)}
-        self.futures.update(futures)
-        for future in [each for each in futures.values() if not each.done()]:
-            if isinstance(future, concurrent.futures.Future):
-                self.has_waited = True
-                yield future
-            elif self._awaited and getattr(future, "cancelling", bool)():  # The job has ended it.
-                yield future
-        unfinished = [part for part in parts if _stop(part)]
-        if unfinished:
-            raise refusal(self._name, f"has returned a {type(unfinished[0]).__name__}")
-
-    def _finish_items(self, container: Any) -> Finishing:
-        items = list(container.values() if isinstance(container, dict) else container)
-        for place, item in enumerate(items):
-            if gc.is_tracked(item):
-                items[place] = yield from self.finish(item)
-        if isinstance(container, dict):
-            container.update(zip(list(container), items))
-        elif isinstance(container, list):
-            container[:] = items
-        else:
-            return type(container)(items)
-        return container
-
-    def _drain(self, iterator: Any) -> Finishing:
-        is_async = inspect.isasyncgen(iterator)
-        if is_async and not self._awaited:
-            raise refusal(self._name, "has returned an async generator")
-        if isinstance(iterator, itertools.groupby):  # Each step ends the previous group.
-            iterator = ((key, iter(list(group))) for key, group in iterator)
-        futures = [part for part in _parts_of(iterator, with_variables=True)
-                   if isinstance(part, concurrent.futures.Future)]
-        yield from self._wait(futures)
-        items: List[Any] = []
-        failure, turn = None, time.monotonic()
-        try:
-            while len(items) < ITEMS_MAX:
-                item = (yield iterator) if is_async else next(iterator, END)
-                if item is END:
-                    break
-                items.append(item)
-                self._check()
-                if time.monotonic() > turn + TURN:
-                    yield None
-                    turn = time.monotonic()
-            else:
-                log(logging.WARNING, "%s: the job has returned an iterator with %d items or more; "
-                    "it computes the others without the lock", self._name, ITEMS_MAX)
-        except Exception as error:
-            if not any(_has_raised(future, error) for future in futures):
-                raise
-            failure = error  # As in the result of an executor's map().
-        items = yield from self.finish(items)
-        return _replay_async(items, iterator) if is_async else _replay(items, failure, iterator)
+    return replace(result)
 
 
-def _parts_of(value: object, with_variables: bool = False) -> List[Any]:
-    """The value, and what the built-in containers and iterators in it hold.  `with_variables`: also
-    what its generators refer to."""
-    parts, seen = [value], {id(value)}
+def refuse_unfinished(name: str, result: object, awaitable: bool) -> None:
+    """Raises TypeError if the job has returned work that is still to be done, and ends that work.
+    `awaitable`: a result that is any object for `await` counts as such."""
+    parts = _parts_of(result)
+    unfinished = [part for part in parts
+                  if not _delivers(part) and not _has_ended(part) and stop_if_unfinished(part)]
+    if awaitable and inspect.isawaitable(result) and not (is_future(result) or _has_ended(result)):
+        unfinished.append(result)
+    if unfinished:
+        raise refusal(name, f"has returned a {type(unfinished[0]).__name__}")
+    for future in filter(is_future, parts):
+        future.result()  # Raises if the job has failed.
+
+
+def _parts_of(value: object) -> List[Any]:
+    """The value, and what the built-in containers and iterators in it hold."""
+    parts: List[Any] = [value]
+    seen = {id(value)}
     for part in parts:
-        if type(part) in _HOLDERS or type(part).__module__ == "itertools":
-            inner: Iterable[object] = gc.get_referents(part)
-        elif with_variables and inspect.isgenerator(part) and part.gi_frame is not None:
+        inner: Iterable[object]
+        if type(part) in _CONTAINERS or _is_adapter(part):
+            inner = gc.get_referents(part)
+        elif _delivers(part):
             inner = part.gi_frame.f_locals.values()
+        elif inspect.isgenerator(part) and _is_expression(part):
+            inner = [part.gi_frame.f_locals.get(".0")]  # The iterator of its first `for`.
         else:
             continue
-        new = {id(each): each for each in inner if gc.is_tracked(each) and id(each) not in seen}
+        new = {id(each): each for each in inner if id(each) not in seen
+               and (gc.is_tracked(each) or hasattr(type(each), "__next__"))}
         seen.update(new)
         parts.extend(new.values())
     return parts
 
 
-def _is_lazy(part: Any) -> bool:
-    if inspect.isgenerator(part):
-        return part.gi_frame is not None
-    if inspect.isasyncgen(part):
-        return part.ag_frame is not None
-    return type(part) in (map, filter, itertools.starmap)
-
-
-def _stop(part: Any) -> bool:
-    """Ends a coroutine or task that hasn't finished.  Returns whether the part was one."""
-    if is_future(part) and not part.done():
-        part.cancel()
-        return True
-    if inspect.iscoroutine(part) and part.cr_frame is not None:
-        part.close()
-        return True
-    return False
-
-
-def _has_raised(future: concurrent.futures.Future[Any], error: Exception) -> bool:
-    if future.cancelled():
-        return isinstance(error, concurrent.futures.CancelledError)
-    return future.exception() is error
-
-
-def _replay(items: List[Any], failure: Optional[Exception], rest: Iterator[Any]) -> Iterator[Any]:
+def _replay(items: List[Any]) -> Iterator[Any]:
     yield from items
-    if failure is not None:
-        raise failure
-    yield from rest
 
 
-async def _replay_async(items: List[Any], rest: AsyncIterator[Any]) -> AsyncIterator[Any]:
-    for item in items:
-        yield item
-    async for item in rest:
-        yield item
+def _is_adapter(part: object) -> bool:
+    return type(part) in _ADAPTERS or type(part).__module__ == "itertools"
+
+
+def _is_expression(part: object) -> bool:
+    if inspect.isgenerator(part):
+        return part.gi_frame is not None and part.gi_code.co_name == "<genexpr>"
+    return type(part) in (map, filter)
+
+
+def _delivers(part: object) -> bool:
+    """Whether it is a generator that does none of the job's work."""
+    if not inspect.isgenerator(part) or part.gi_frame is None or _is_expression(part):
+        return False
+    module = part.gi_frame.f_globals.get("__name__", "")
+    return module == __name__ or module.partition(".")[0] in _LIBRARIES
+
+
+def _is_listable(iterator: object) -> bool:
+    return (_is_expression(iterator) or _delivers(iterator) or _has_ended(iterator)
+            or (_is_adapter(iterator) and not isinstance(iterator, _NOT_LISTABLE)))
+
+
+def _has_ended(part: object) -> bool:
+    return ((inspect.isgenerator(part) and part.gi_frame is None)
+            or (inspect.iscoroutine(part) and part.cr_frame is None))

@@ -14,7 +14,7 @@ from lockd.aio.held import Held
 from lockd.decorator import Job, Unrelated, calls_one
 from lockd.errors import NotAcquired, WaitEnded
 from lockd.jobs import check_every, is_done, mark_of, now
-from lockd.results import END, Finishing, finish, refusal
+from lockd.results import computed, futures_in, refusal, refuse_unfinished
 
 if TYPE_CHECKING:
     from typing_extensions import Concatenate, ParamSpec
@@ -65,10 +65,8 @@ def once(name: str, every: float, *, timeout: Optional[float] = None, cell: Opti
         decorated = Job(function)
 
         async def run(*arguments: object, **named: object) -> Optional[R]:
-            async def job(held: Held) -> R:
-                result = await decorated.call(held, arguments, named)
-                steps = finish(name, function, result, held.check, awaited=True)
-                return cast(R, await _wait(steps))
+            def job(held: Held) -> Awaitable[R]:
+                return cast(Awaitable[R], decorated.call(held, arguments, named))
 
             wait = every / 2 if timeout is None else timeout
             if cell is not None:
@@ -93,25 +91,13 @@ async def _run(cell: Cell, name: str, every: float, timeout: float,
         record = await cell.get(name)
         if is_done(record, every, called):
             return None
-        result = await job(held)
+        result: R = await _awaited(computed(await _awaited(await job(held))))
+        refuse_unfinished(name, result, awaitable=False)
         held.check()
         await cell.put(name, mark_of(called), if_generation=record.generation)
         return result
 
 
-async def _wait(steps: Finishing) -> Any:
-    item = None
-    while True:
-        try:
-            step = steps.send(item)
-        except StopIteration as done:
-            return done.value
-        if step is None:
-            await asyncio.sleep(0)
-        elif inspect.isasyncgen(step):
-            try:
-                item = await step.__anext__()
-            except StopAsyncIteration:
-                item = END
-        else:
-            await asyncio.gather(asyncio.wrap_future(step), return_exceptions=True)
+async def _awaited(result: R) -> R:
+    await asyncio.gather(*map(asyncio.wrap_future, futures_in(result)), return_exceptions=True)
+    return result
