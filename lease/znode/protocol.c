@@ -208,11 +208,12 @@ enum zk_error zk_request_decode(struct bytes packet, struct zk_request *ret_requ
 }
 
 /* i32 protocol version | i64 last zxid | i32 timeout | i64 session | password | u8 read-only.
- * The last zxid keeps clients away from a server that lags, which a master never does. */
+ * A master never lags behind the last zxid, so it needs that only for the watches. */
 bool zk_connect_decode(struct bytes packet, struct zk_connect *ret_connect)
 {
     struct reader r = reader_over(packet);
-    (void)read_raw(&r, sizeof(int32_t) + sizeof(int64_t));
+    (void)read_u32(&r);
+    ret_connect->last_zxid = (int64_t)read_u64(&r);
     ret_connect->timeout_ms = (int32_t)read_u32(&r);
     ret_connect->session = read_u64(&r);
     ret_connect->password = zk_read_string(&r);

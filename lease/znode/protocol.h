@@ -128,6 +128,7 @@ struct zk_request {
 
 /* The client's handshake. */
 struct zk_connect {
+    int64_t last_zxid; /* Of the last reply that the client has received; 0: none. */
     int32_t timeout_ms;
     uint64_t session; /* 0: the client requests a new one. */
     struct bytes password;

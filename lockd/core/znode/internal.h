@@ -66,6 +66,7 @@ struct zk_connection {
     uint64_t hello_tag;
     uint32_t hello_size;
     bool has_read_only; /* See struct zk_connect. */
+    int64_t last_zxid;  /* Likewise. */
     uint8_t *identities;
     uint32_t identities_size, identities_count;
 

@@ -203,6 +203,7 @@ void zookeeper_connect(struct service *s, uint64_t now_ms, const struct zookeepe
     c->hello_tag = request->tag;
     c->hello_size = (uint32_t)request->packet.size;
     c->has_read_only = hello.has_read_only;
+    c->last_zxid = hello.last_zxid;
     struct writer address = writer_over((uint8_t *)c->address, sizeof c->address - 1);
     write_raw(&address, offer->address.data, offer->address.size);
     if (!decoded || !zk_add_identities(s, c, request->proven)) {

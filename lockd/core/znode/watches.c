@@ -247,12 +247,15 @@ static void set_watches(struct service *s, struct zk_connection *c, const struct
                                        [OF_PERSISTENT] = PERSISTENT,
                                        [OF_RECURSIVE] = RECURSIVE};
     const enum list_of last = q->type == ZK_SET_WATCHES ? OF_CHILDREN : OF_RECURSIVE;
+    /* A client may take a later zxid from a reply on this connection, before it has sent all its
+     * watches.  They have missed every change since the previous connection. */
+    const int64_t since = c->last_zxid > 0 && c->last_zxid < q->zxid ? c->last_zxid : q->zxid;
     struct reader r = reader_over(q->rest);
     for (enum list_of list = OF_DATA; list <= last; list++) {
         for (uint32_t count = zk_read_count(&r); count > 0; count--) {
             const struct bytes path = zk_read_string(&r);
             const enum zk_event event =
-                list <= OF_CHILDREN ? missed_event(s, list, path, q->zxid) : 0;
+                list <= OF_CHILDREN ? missed_event(s, list, path, since) : 0;
             if (event != 0) {
                 send_event(s, c, event, ZK_NO_ZXID, path);
             } else {

@@ -158,6 +158,19 @@ def _():
                     (zk.CHILDREN_CHANGED, root), (zk.CHILDREN_CHANGED, again)]
 
 
+@case("a reply that overtakes a client's setWatches hides no missed change")
+def _():
+    with serving_cell() as cell, connect(cell.master()) as writer:
+        path = writer.ok(zk.create("/overtaken-", kind=zk.SEQUENTIAL))
+        with connect(cell.master()) as old:
+            old.ok(zk.get_data(path, watch=True))
+        writer.ok(zk.set_data(path, b""))
+        with connect(cell.followers()[0], old.session, zxid=old.zxid) as client:
+            client.ok(zk.get_data("/"))
+            client.ok(zk.set_watches(client.zxid, [path]))
+            assert client.take_events() == [(zk.CHANGED, path)]
+
+
 @case("the replies to a failed authentication and to an unknown request have no zxid")
 def _():
     with serving_cell() as cell:
