@@ -198,14 +198,14 @@ def _():
         assert (path.read_text(), path.stat().st_uid, path.stat().st_gid) == ("new", USER, OTHER)
 
 
-@case("an archive takes at most half of the free space in TMPDIR")
+@case("an archive leaves a part of the free space in TMPDIR")
 def _():
     need("--mount")
     with shared_cell(1) as cell, tempfile.TemporaryDirectory(prefix="lockd-test-") as name:
         root = pathlib.Path(name)
-        (root / "zeros").write_bytes(bytes(200_000))
+        (root / "zeros").write_bytes(bytes(257_000))  # Four need 98 % of 1 MiB.
         with tarfile.open(root / "tar", "w") as tar, zipfile.ZipFile(root / "zip", "w") as packed:
-            for member in "abc":
+            for member in "abcd":
                 tar.add(root / "zeros", member)
                 packed.write(root / "zeros", member)
         for archive in ("tar", "zip"):
@@ -213,7 +213,7 @@ def _():
                        'mount -t tmpfs -o size=1m none "$TMPDIR" && exec "$@"', "sh", LOCKCTL,
                        "--endpoints", cell.endpoints, "import", "-", "refused",
                        stdin=(root / archive).read_bytes())
-            fails(1, done, "0.5 MiB", name, "TMPDIR", "nothing was written")
+            fails(1, done, "nearly all free space", name, "TMPDIR", "nothing was written")
 
 
 @case("lockctl as process 1 of a container reaps orphans and forwards signals", seconds=60)

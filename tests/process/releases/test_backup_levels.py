@@ -182,6 +182,7 @@ def _():
         ok(restore(restored, backup))  # This stand-in has no rows of its own.
         restored.restart_killed()
         assert ok(restored.lockctl("get", "motd")) == "word"
+        backup.unlink()  # Otherwise lockctl would keep it, and print its new name.
         done = restored.master().lockctl("-o", "json", "backup", backup)
         assert json.loads(ok(done))["loaded"] and not done.stderr, done
 
