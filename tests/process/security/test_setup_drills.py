@@ -121,7 +121,7 @@ def _():
 @case("a read replica joins, returns only under a new id if it lost its disk, and is promoted")
 def _():
     add, promote = blocks(section("operating/maintain.md", "Read replicas"), "sh")
-    with running_cell() as (site, _):
+    with running_cell() as (site, machines):
         far = site.machine()
         host, port = far.host.split(":")
         ok(site.admin(add.replace("10.0.0.4:7500", f"{host}:{int(port) + 100}")
@@ -136,7 +136,8 @@ def _():
         far.wipe()
         fails(OTHER, far.try_install(), "has had a store (it has run as a read replica)")
         change_members(site, f"--remove {far.host} --add {far.host}")
-        far.install()
+        for machine in (far, *machines):  # The others get the revocation of its old certificate.
+            machine.install()
         wait_following()
         ok(site.admin(promote.replace("4", "5")))
         site.wait_healthy(4)
