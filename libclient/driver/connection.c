@@ -203,8 +203,8 @@ static void try_next(struct connection *c)
 static void use_addresses(struct connection *c, struct addrinfo *list)
 {
     c->addresses = c->next_address = list;
-    /* A name that doesn't exist may be that of a dead container, but a silent name service is the
-     * fault of this machine. */
+    /* If the name service doesn't answer, the fault is on the client's side.  If the name doesn't
+     * exist, the replica's container may be gone. */
     c->unroutable = list != NULL || strcmp(c->why, gai_strerror(EAI_AGAIN)) == 0;
     try_next(c);
 }

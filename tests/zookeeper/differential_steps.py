@@ -17,7 +17,7 @@ Debian 13's release 3.9.3 gets the same requests as 3.8.0.
     checkWatches ignores the watches of       Only lockd gets it, just before a removeWatches,
     other sessions.                           and must return the same error for both.
     create2 in a multi returns a stat.        Only the paths are compared.
-    An event has a zxid.                      It must be that of a change on its own server.
+    An event has a zxid.                      The zxid must match a change on the same server.
 
 A multi has no null ACL.  3.9.3 calls that malformed, while 3.8.0 and lockd report an invalid ACL.
 

@@ -24,7 +24,7 @@ _ADAPTERS = (enumerate, zip, map, filter, reversed, type(reversed([])),
              *(type(iter(sample)) for sample in _SAMPLES))
 # These never end, or have items that the next item invalidates.
 _NOT_LISTABLE = (itertools.count, itertools.cycle, itertools.repeat, itertools.groupby)
-# Their generators, such as those of Executor.map() and Path.glob(), only deliver results.
+# Generators from these modules, as from Executor.map() or Path.glob(), do none of the job's work.
 _LIBRARIES = ("concurrent", "multiprocessing", "glob", "os", "pathlib")
 
 

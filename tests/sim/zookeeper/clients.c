@@ -284,7 +284,7 @@ static void receive_reply(struct zoo *z, struct zoo_client *c, const struct zoo_
     const enum zk_error error = (enum zk_error)(int32_t)read_u32(r);
     z->answered++;
     if (q->type == ZK_AUTH && zxid == 0) {
-        return; /* The Go client would take any other zxid, like that of any reply. */
+        return; /* The Go client records a nonzero zxid from every reply, even from this one. */
     }
     check_watches(z, c, q->type, zxid);
     add_watch(c, q, error, zxid);
