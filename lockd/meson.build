@@ -30,7 +30,7 @@ mover_lib = static_library('mover',
   'mover/change.c', 'mover/decide.c', 'mover/goal.c', 'mover/migrate.c', 'mover/mover.c',
   'mover/cut.c',
   'mover/names.c', 'mover/prepare.c', 'mover/settle.c', 'mover/survey.c', 'mover/target.c',
-  'mover/finish.c', 'mover/window.c',
+  'mover/duplicates.c', 'mover/finish.c', 'mover/window.c',
   include_directories: root)
 
 # A master's routine work for its group.  It is pure too.

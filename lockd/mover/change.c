@@ -12,6 +12,7 @@
 #include "lockd/mover/internal.h"
 
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 
 /* An upper bound on how far the revision counter of a permanently failed ("lost") cell can be ahead
@@ -29,11 +30,13 @@ static bool stays(const struct mover *m, const struct peer *peer)
     return group_cell_by_id(&m->change.target.map, peer->cell.id) != NULL;
 }
 
-/* Gives up on a cell that can't join the group, for the reason in `remembered.refusal`.  The mover
- * starts over, and leaves the cell out of the next map. */
-static void abandon(struct mover *m, const struct peer *peer)
+void mover_reject(struct mover *m, const struct peer *peer, const char *format, ...)
 {
-    if (m->remembered.abandoned == peer->cell.id) {
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(m->remembered.refusal, sizeof m->remembered.refusal, format, arguments);
+    va_end(arguments);
+    if (peer->is_successor || m->remembered.abandoned == peer->cell.id) {
         mover_end(m, MOVER_REFUSED, "%s", m->remembered.refusal);
         return;
     }
@@ -109,6 +112,15 @@ static void add_orphans(struct mover *m)
     m->change.on_copies(m);
 }
 
+static uint32_t position_in_command(const struct mover *m, uint64_t id)
+{
+    uint32_t i = 0;
+    while (i < m->goal.restored_count && m->goal.restored_cells[i].id != id) {
+        i++;
+    }
+    return id == m->goal_cell.id ? 0 : i + 1;
+}
+
 void mover_list_copies(struct mover *m, mover_step *then)
 {
     m->listing.count = 0;
@@ -116,6 +128,7 @@ void mover_list_copies(struct mover *m, mover_step *then)
         /* Skip a cell that started to join the group but has since been dropped from the new map.
          * Its top-level names don't belong to the group. */
         struct peer *peer = m->change.peers[i];
+        peer->position = position_in_command(m, peer->cell.id);
         if (stays(m, peer) || !mover_is_joining(peer)) {
             m->listing.peers[m->listing.count++] = peer;
         }
@@ -148,11 +161,10 @@ bool mover_abandon_clashing(struct mover *m)
     if (count > 1) {
         snprintf(more, sizeof more, " (and %" PRIu64 " more)", count - 1);
     }
-    snprintf(m->remembered.refusal, sizeof m->remembered.refusal,
-             "the cell %.*s can't join: both it and the group have the top-level name %.*s%s; "
-             "remove it from one of them",
-             SHOWN(first->at->cell.name), SHOWN(first->name), more);
-    abandon(m, first->at);
+    mover_reject(m, first->at,
+                 "the cell %.*s can't join: both it and the group have the top-level name %.*s%s; "
+                 "remove it from one of them",
+                 SHOWN(first->at->cell.name), SHOWN(first->name), more);
     return true;
 }
 
@@ -177,10 +189,8 @@ static void on_sealed(struct mover *m)
     } else if (mover_is_joining(peer) && stays(m, peer) &&
                (verdict == GROUP_FILE_EXISTS || verdict == GROUP_OTHER_GROUP ||
                 verdict == GROUP_NO_ROOM)) {
-        snprintf(m->remembered.refusal, sizeof m->remembered.refusal,
-                 "the cell %.*s can't join: %s", SHOWN(peer->cell.name),
-                 group_verdict_text(verdict));
-        abandon(m, peer);
+        mover_reject(m, peer, "the cell %.*s can't join: %s", SHOWN(peer->cell.name),
+                     group_verdict_text(verdict));
     } else if (!mover_await_twophase(m, verdict, seal_next)) {
         mover_retry_refused(m);
     }
@@ -225,7 +235,7 @@ static uint64_t choose_floor(const struct mover *m)
  * them. */
 static void on_copies(struct mover *m)
 {
-    if (mover_abandon_clashing(m)) {
+    if (mover_abandon_clashing(m) || mover_refuse_deletions(m)) {
         return;
     }
     for (size_t i = 0; i < m->names.count; i++) {
@@ -253,6 +263,7 @@ static void on_copies(struct mover *m)
                 copy->rank == COPY_OUTGOING ? GROUP_ADOPT_OUTGOING : GROUP_ADOPT_INCOMING;
         }
     }
+    mover_note_deletions(m);
     m->change.floor = choose_floor(m);
     m->change.next = 0;
     m->change.next_copy = 0;

@@ -9,7 +9,7 @@
  *     survey.c       reads the reports and maps of all cells
  *     settle.c       completes or cancels the migrations that it finds in progress
  *     decide.c       compares the group with the goal (target.c), and chooses between
- *       change.c       a map change, after the checks in prepare.c, and
+ *       change.c       a map change, after the checks in prepare.c and duplicates.c, and
  *       window.c       a batch of migrations, each done by migrate.c
  *     finish.c       the rules of the goal MOVER_FINISH
  *
@@ -57,6 +57,11 @@ struct peer {
      * this cell keeps.  When the cell switches to the new map, it recreates each such directory
      * from the serialised copy that it stores. */
     uint8_t adopt;
+    /* During a map change: where the operator's command names the cell, counted from 0. */
+    uint32_t position;
+    /* The ids in the cell's own map.  In a restored cell, that is the map of its backup. */
+    uint64_t map_ids[GROUP_CELLS_MAX];
+    uint32_t map_ids_count;
     uint8_t name[GROUP_NAME_MAX], endpoints[GROUP_ENDPOINTS_MAX];
     struct name_buffer outgoing, incoming;
 };
@@ -183,6 +188,7 @@ struct mover {
         /* The time by which all leases granted by lost cells will have expired; 0 until the mover
          * starts to wait for them. */
         uint64_t leases_end_ms;
+        bool has_checked_copies; /* The mover has looked for duplicates in restored cells. */
         unsigned misses; /* How many searches have failed to find `goal.name`. */
         unsigned copies; /* How many times in a row the ACLs were copied to the cell `copied_to`. */
         uint64_t copied_to;
@@ -322,8 +328,7 @@ void mover_list(struct mover *m, struct bytes only, mover_step *then);
  * memory. */
 bool copy_list_add(struct copy_list *list, struct copy copy);
 
-/* Sorts the list by name, and elements with the same name by enum copy_rank, the preferred
- * first. */
+/* Sorts the list by name.  Of the elements with the same name, the preferred one comes first. */
 void copy_list_sort(struct copy_list *list);
 
 /* Returns true if the list, which must be sorted, contains `name`. */
@@ -340,6 +345,18 @@ bool mover_has_change_to_finish(const struct mover *m);
 
 /* Turns `map`, a copy of the newest map, into the target of MOVER_FINISH. */
 void mover_apply_finish(struct mover *m, struct group_map *map);
+
+/* ------------------------------------------------------------ duplicates.c */
+
+/* Returns true if the map change takes in a cell that was restored from a backup. */
+bool mover_readmits(const struct mover *m);
+
+/* Checks whether the map change would delete a restored copy in `m->names` that may not be
+ * outdated.  If so, calls mover_reject(), and returns true. */
+bool mover_refuse_deletions(struct mover *m);
+
+/* Reports the restored copies in `m->names` that the map change is about to delete. */
+void mover_note_deletions(struct mover *m);
 
 /* ---------------------------------------------------------- the other files */
 
@@ -381,6 +398,12 @@ void mover_handle_absent(struct mover *m, struct peer *peer);
  * serialised copies left by migrations that are committed but can't finish, because a cell was lost
  * or restored from a backup. */
 void mover_list_copies(struct mover *m, mover_step *then);
+
+/* Gives up on a cell that can't enter the group, for the formatted reason.  The mover starts over,
+ * and leaves the cell out of the next map.  If the cell was to replace a member, no map change can
+ * do without it, so the mover fails. */
+MOVER_PRINTF(3)
+void mover_reject(struct mover *m, const struct peer *peer, const char *format, ...);
 
 /* Checks whether a joining cell has a top-level name that already exists in the group.  If so,
  * gives up on adding that cell, and returns true. */

@@ -47,8 +47,9 @@ static int compare_names(const void *a, const void *b)
     return bytes_compare(((const struct copy *)a)->name, ((const struct copy *)b)->name);
 }
 
-/* Orders by name, then by preference (enum copy_rank), then by cell.  No two elements compare
- * equal, so the result doesn't depend on the implementation of qsort(). */
+/* Orders by name, then by preference, then by cell.  No two elements compare equal, so the result
+ * doesn't depend on the implementation of qsort().  duplicates.c explains which of two restored
+ * copies is preferred. */
 static int compare_copies(const void *first, const void *second)
 {
     const struct copy *a = first, *b = second;
@@ -58,6 +59,12 @@ static int compare_copies(const void *first, const void *second)
     }
     if (a->rank != b->rank) {
         return a->rank < b->rank ? -1 : 1;
+    }
+    if (a->rank == COPY_RESTORED && a->at->cell.report.epoch != b->at->cell.report.epoch) {
+        return a->at->cell.report.epoch > b->at->cell.report.epoch ? -1 : 1;
+    }
+    if (a->rank == COPY_RESTORED && a->at->position != b->at->position) {
+        return a->at->position < b->at->position ? -1 : 1;
     }
     return (a->at > b->at) - (a->at < b->at);
 }

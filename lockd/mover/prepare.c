@@ -161,9 +161,15 @@ static void align_acls_and_change(struct mover *m)
     mover_change(m);
 }
 
+static bool wait_for_leases(struct mover *m)
+{
+    return wait_for_lost_leases(m) || wait_for_closed_locks(m);
+}
+
 static void on_copies(struct mover *m)
 {
-    if (!mover_abandon_clashing(m)) {
+    m->remembered.has_checked_copies = true;
+    if (!mover_abandon_clashing(m) && !mover_refuse_deletions(m) && !wait_for_leases(m)) {
         align_acls_and_change(m);
     }
 }
@@ -193,10 +199,12 @@ void mover_prepare_change(struct mover *m)
         return;
     }
     name_first_peer(m);
-    if (wait_for_lost_leases(m) || wait_for_closed_locks(m)) {
+    /* Duplicates are checked before the wait too, so that a refusal doesn't take a minute. */
+    const bool readmits = mover_readmits(m);
+    if ((!readmits || m->remembered.has_checked_copies) && wait_for_leases(m)) {
         return;
     }
-    if (joining_cell_has_names(m)) {
+    if (readmits || joining_cell_has_names(m)) {
         mover_list_copies(m, on_copies);
     } else {
         align_acls_and_change(m);

@@ -61,7 +61,8 @@ foreach unit : [
     'check_session', 'check_txn']],
   ['tools', [], ['lockbench']],
   ['tools', [mover_lib, lease_lib, paxos_lib],
-   ['mover', 'mover_backup', 'mover_faults', 'mover_finish', 'mover_twophase']],
+   ['mover', 'mover_backup', 'mover_duplicates', 'mover_faults', 'mover_finish',
+    'mover_twophase']],
   ['lockd/steward', [steward_lib, lease_lib, paxos_lib], ['endpoints', 'left_behind']],
 ]
   foreach name : unit[2]

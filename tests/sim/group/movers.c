@@ -313,6 +313,7 @@ static void launch(struct group *g, uint32_t who, struct mover_goal goal)
     sometimes_if(movers_running(g) != NULL, movers_overlap);
     p->goal = goal;
     p->goal.no_survivor = !has_survivor(g);
+    p->goal.discards_duplicates = true;
     p->mover = mover_create(&p->goal);
     assert(p->mover != NULL);
     proceed(g, who);

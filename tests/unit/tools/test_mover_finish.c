@@ -5,36 +5,6 @@
  */
 #include "tests/unit/tools/mover_stories.h"
 
-/* Returns the goal of the cell's master, which treats the latest visible change as abandoned. */
-static struct mover_goal finishing(struct world *w, unsigned cell)
-{
-    struct mover_goal goal = {.kind = MOVER_FINISH,
-                              .entry = text(cell_names[cell]),
-                              .id = w->cells[cell].id,
-                              .revision_floor = FLOOR};
-    for (struct cell *other = w->cells; other < w->cells + CELLS; other++) {
-        const struct group_report report = look(other);
-        if (!other->down && report.seal != 0 && report.sealed_epoch > goal.finish.change) {
-            goal.finish.change = report.sealed_epoch;
-        }
-    }
-    const struct group_report own = look(&w->cells[cell]);
-    goal.finish.gives_up =
-        own.sealed_epoch == goal.finish.change && lease_group_seal_gives_up(w->cells[cell].l);
-    goal.finish.epoch = own.epoch;
-    return goal;
-}
-
-/* Runs the mover until it has sent this many orders of the kind `step`. */
-static void die_after(struct world *w, struct mover_goal goal, enum group_step step, uint64_t count)
-{
-    struct mover *m = mover_create(&goal);
-    for (const uint64_t last = w->steps[step] + count; w->steps[step] < last;) {
-        assert_null(act(w, m, UINT64_MAX));
-    }
-    mover_destroy(m);
-}
-
 /* Does what the timeouts of the sources do. */
 static void withdraw_all(struct world *w)
 {

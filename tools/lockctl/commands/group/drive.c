@@ -30,8 +30,6 @@ struct drive {
     /* The most recent cell that didn't answer, for the final error message. */
     const struct remote *silent;
     bool has_sent;
-    bool may_discard;
-    bool is_sealing; /* A map change has begun since the mover last read the cells' maps. */
     uint8_t order[GROUP_MESSAGE_MAX];
 };
 
@@ -186,25 +184,6 @@ static enum exit_code end(const struct drive *d, const struct mover_goal *goal,
     return codes[outcome];
 }
 
-/* Checks for duplicate names before the mover waits or changes anything; it prints a note before
- * each long wait.  Clients can create names until the map change begins, so the check is repeated
- * right before that. */
-static enum exit_code guard(struct drive *d, const struct mover_goal *goal,
-                            const struct mover_action *action)
-{
-    const bool sends = action->kind == MOVER_SEND;
-    if (sends && action->order.step == GROUP_MAPS) {
-        d->is_sealing = false;
-    }
-    const bool seals = sends && action->order.step == GROUP_SEAL;
-    if (goal->kind != MOVER_ADD || d->is_sealing ||
-        !(seals || action->kind == MOVER_NOTE || action->kind == MOVER_COPY_ACLS)) {
-        return EXIT_DONE;
-    }
-    d->is_sealing = seals;
-    return check_duplicates(d->all, d->mover, goal, d->may_discard, /* announces= */ seals);
-}
-
 static enum exit_code run(struct drive *d, const struct mover_goal *goal)
 {
     for (;;) {
@@ -217,15 +196,14 @@ static enum exit_code run(struct drive *d, const struct mover_goal *goal)
         if (action->kind == MOVER_END) {
             return end(d, goal, action);
         }
-        enum exit_code code = guard(d, goal, action);
-        code = code == EXIT_DONE ? act(d, action) : code;
+        const enum exit_code code = act(d, action);
         if (code != EXIT_DONE) {
             return code;
         }
     }
 }
 
-enum exit_code drive_mover(struct remotes *all, const struct mover_goal *goal, bool may_discard)
+enum exit_code drive_mover(struct remotes *all, const struct mover_goal *goal)
 {
     struct drive *d = calloc(1, sizeof *d);
     struct mover *mover = mover_create(goal);
@@ -236,7 +214,6 @@ enum exit_code drive_mover(struct remotes *all, const struct mover_goal *goal, b
         d->ctl = all->ctl;
         d->all = all;
         d->mover = mover;
-        d->may_discard = may_discard;
         code = run(d, goal);
     }
     mover_destroy(mover);

@@ -14,7 +14,7 @@
 
 struct group_command {
     const struct lockctl *ctl;
-    bool removes_pin, discards_duplicates;
+    bool removes_pin;
     const char *advertise;
     char **arguments; /* The command-line arguments after the verb (create, add, ...). */
     int count;
@@ -49,9 +49,10 @@ static const struct option_row group_options[] = {
     {"restored", SETS_FLAG(struct group_command, goal.restored), .verbs = {"add"},
      .help = "replace the member of the same name, although the cell's backup is from before "
              "that member joined; that member must have stopped permanently"},
-    {"discard-duplicates", SETS_FLAG(struct group_command, discards_duplicates), .verbs = {"add"},
-     .help = "add a restored cell that the group has removed or replaced, although that deletes "
-             "its copies of the top-level names that the group has too"},
+    {"discard-duplicates", SETS_FLAG(struct group_command, goal.discards_duplicates),
+     .verbs = {"add", "remove"},
+     .help = "readmit restored cells although that deletes copies of top-level names which may not "
+             "be outdated"},
     {"lost", SETS_FLAG(struct group_command, goal.lost), .verbs = {"remove"},
      .help = "the cell has stopped permanently, so give up its names"},
     {"no-survivor", SETS_FLAG(struct group_command, goal.no_survivor),
@@ -227,7 +228,7 @@ static enum exit_code drive(struct group_command *c, enum mover_goal_kind kind)
 {
     c->goal.kind = kind;
     const enum exit_code code = contact_entry_cell(c);
-    return code != EXIT_DONE ? code : drive_mover(&c->all, &c->goal, c->discards_duplicates);
+    return code != EXIT_DONE ? code : drive_mover(&c->all, &c->goal);
 }
 
 /* ------------------------------------------------------------------- verbs */
@@ -238,7 +239,7 @@ static enum exit_code create(struct group_command *c)
     c->goal.group_name = bytes_of_text(c->arguments[0]);
     const enum exit_code code = describe(c, c->ctl->endpoints, &c->facts[0]);
     set_goal_cell(&c->goal, &c->facts[0]);
-    return code != EXIT_DONE ? code : drive_mover(&c->all, &c->goal, /* may_discard= */ false);
+    return code != EXIT_DONE ? code : drive_mover(&c->all, &c->goal);
 }
 
 static enum exit_code add(struct group_command *c)

@@ -5,8 +5,7 @@
  * group.c turns the command line into a goal for the mover (lockd/mover/), the state machine that
  * changes the shard map and migrates directories.  drive.c runs the mover over the connections of
  * remote.h.  copy_acls.c copies access control lists between cells when the mover asks for that,
- * duplicates.c protects a restored cell's data, and show.c prints the state that the mover has
- * read.
+ * and show.c prints the state that the mover has read.
  */
 #ifndef TOOLS_LOCKCTL_COMMANDS_GROUP_INTERNAL_H
 #define TOOLS_LOCKCTL_COMMANDS_GROUP_INTERNAL_H
@@ -15,15 +14,8 @@
 #include "lockd/mover/mover.h"
 
 /* Runs the mover (the state machine for map changes and migrations) until it reaches `goal` or
- * fails, and prints its progress messages and its result.  `may_discard` is for
- * check_duplicates(). */
-enum exit_code drive_mover(struct remotes *all, const struct mover_goal *goal, bool may_discard);
-
-/* Looks for top-level names that the goal MOVER_ADD would delete from a restored cell, among the
- * cells that `m` has reached.  Refuses, with a message, if that cell may have the only copy of
- * their data, unless `may_discard`.  With `announces`, also prints the names that may go. */
-enum exit_code check_duplicates(struct remotes *all, const struct mover *m,
-                                const struct mover_goal *goal, bool may_discard, bool announces);
+ * fails, and prints its progress messages and its result. */
+enum exit_code drive_mover(struct remotes *all, const struct mover_goal *goal);
 
 /* Copies the access control lists from the cell `from` to the cell `to`: the directory acl/, and
  * the names of the lists that protect the root directory.  With `joining`, refuses to overwrite or
