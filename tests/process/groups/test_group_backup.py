@@ -209,6 +209,15 @@ def check_keep(group: Group, folder: pathlib.Path) -> None:
     assert sorted(map(str, folder.iterdir())) == made[1:], made
     group.ctl("backup", "--group", "--verify", *made[1:])
 
+    compressed, shared = map(pathlib.Path, made[1:])
+    (compressed / "east.backup").rename(compressed / "east.backup.gz")
+    (compressed / "west.backup.sha256").touch()
+    ok(group.root.admin("backup", shared / "before-upgrade.backup"))
+    (shared / "notes.backup.txt").touch()
+    newest = back_up(group, folder, "--keep", "1")["directory"]
+    assert sorted(map(str, folder.iterdir())) == [str(shared), newest]
+    assert {file.name for file in shared.iterdir()} == {"before-upgrade.backup", "notes.backup.txt"}
+
 
 def check_hold(group: Group) -> None:
     """The hold of a backup that has died pauses only cross-cell transactions, and expires."""

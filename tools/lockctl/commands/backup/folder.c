@@ -177,24 +177,72 @@ static struct backup_origin origin_of(const struct backup_folder *f, const char 
     return origin;
 }
 
+static DIR *open_set(const struct backup_folder *f, const char *set)
+{
+    char path[PATH_MAX + NAME_MAX + 1];
+    snprintf(path, sizeof path, "%s/%s", f->path, set);
+    return opendir(path);
+}
+
 /* Does the group backup `set` contain a cell that `newer` lacks?  Cells are compared by id, because
  * a new cell may have taken the name of a lost one. */
 static bool has_former_cell(const struct backup_folder *f, const char *set, const char *newer)
 {
-    struct dirent **files = NULL;
-    const int count = scandirat(dirfd(f->entries), set, &files, NULL, NULL);
+    DIR *files = open_set(f, set);
+    if (files == NULL) {
+        return false;
+    }
     bool found = false;
-    for (int i = 0; i < count; i++) {
-        const char *name = files[i]->d_name;
-        if (!found && fnmatch("*" SET_SUFFIX, name, /* flags= */ 0) == 0) {
-            const struct backup_origin old = origin_of(f, set, name);
-            const struct backup_origin next = origin_of(f, newer, name);
+    for (const struct dirent *file; !found && (file = readdir(files)) != NULL;) {
+        if (fnmatch("*" SET_SUFFIX, file->d_name, /* flags= */ 0) == 0) {
+            const struct backup_origin old = origin_of(f, set, file->d_name);
+            const struct backup_origin next = origin_of(f, newer, file->d_name);
             found = old.of_group && strcmp(old.cell_id, next.cell_id) != 0;
         }
-        free(files[i]);
     }
-    free((void *)files);
+    closedir(files);
     return found;
+}
+
+/* Is `name` the file of a cell that the group backup `set` has, or derived from that file, like
+ * east.backup.gz and east.backup.sha256? */
+static bool is_of_a_cell(const struct backup_folder *f, const char *set, const char *name)
+{
+    char file[NAME_MAX + 1];
+    snprintf(file, sizeof file, "%s", name);
+    for (char *dot = file + strlen(file); dot != NULL; dot = strrchr(file, '.')) {
+        *dot = '\0';
+        if (fnmatch("*" SET_SUFFIX, file, /* flags= */ 0) == 0 &&
+            origin_of(f, set, file).of_group) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Deletes the files of the cells that `newest` or `oldest_kept` has from the group backup `set`,
+ * and then the folder.  Other files stay.  That is an error unless they are named like backups,
+ * because scripts rely on both results. */
+static bool remove_set(const struct backup_folder *f, const char *set, const char *newest,
+                       const char *oldest_kept)
+{
+    DIR *files = open_set(f, set);
+    if (files == NULL) {
+        return false;
+    }
+    size_t left = 0, spared = 0;
+    for (const struct dirent *file; (file = readdir(files)) != NULL;) {
+        const char *name = file->d_name;
+        if (is_of_a_cell(f, newest, name) || is_of_a_cell(f, oldest_kept, name)) {
+            left += unlinkat(dirfd(files), name, /* flags= */ 0) != 0;
+        } else if (strstr(name, SET_SUFFIX) != NULL) {
+            spared++;
+        } else {
+            left += strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
+        }
+    }
+    closedir(files);
+    return (spared > 0 && left == 0) || unlinkat(dirfd(f->entries), set, AT_REMOVEDIR) == 0;
 }
 
 bool backup_folder_trim(struct backup_folder *f, const struct backup_facts *facts,
@@ -220,7 +268,7 @@ bool backup_folder_trim(struct backup_folder *f, const struct backup_facts *fact
                 continue;
             }
             const bool removed =
-                f->of_group ? set_remove(dirfd(f->entries), entries[i].name)
+                f->of_group ? remove_set(f, entries[i].name, entries[0].name, oldest_kept)
                             : unlinkat(dirfd(f->entries), entries[i].name, /* flags= */ 0) == 0;
             if (!removed && errno != ENOENT) {
                 error = errno;

@@ -27,7 +27,7 @@ bool set_publish(const char *path);
 /* Deletes the folder, unless it was published. */
 void set_end(void);
 
-/* Deletes the backups in a folder, and then the folder, which fails if it has other files. */
+/* Deletes an unfinished folder, which fails if it has files that lockctl didn't write. */
 bool set_remove(int parent, const char *name);
 
 #endif
