@@ -27,6 +27,8 @@ faulty_disk_lib = shared_module('faulty_disk', 'shims/faulty_disk.c', name_prefi
   override_options: ['b_sanitize=none', 'b_lundef=false'])
 failing_memory_lib = shared_module('failing_memory', 'shims/failing_memory.c', name_prefix: '',
   override_options: ['b_sanitize=none', 'b_lundef=false'])
+ignore_case_lib = shared_module('ignore_case', 'shims/ignore_case.c', name_prefix: '',
+  override_options: ['b_sanitize=none', 'b_lundef=false'])
 gate_lib = shared_module('gate', 'shims/gate.c', name_prefix: '',
   override_options: ['b_sanitize=none', 'b_lundef=false'])
 odd_libraries_lib = shared_module('odd_libraries', 'shims/odd_libraries.c', name_prefix: '',
@@ -71,7 +73,7 @@ process_needs = [
   lockd_exe, lockctl_exe, lockcheck_exe, lockdump_exe, lockd_client_lib, elect_exe,
   fenced_files_exe, loop_exes, lockbench_exe, locksim_exe, watch_exe, lockd_previous_exe,
   lockd_next_exe, change_state_exe, failing_memory_lib, faulty_disk_lib, paused_clock_lib,
-  chaos_proxy_exe, odd_libraries_lib,
+  chaos_proxy_exe, odd_libraries_lib, ignore_case_lib,
   fairness_noisy_exe, gate_lib, lockd_before_twophase_exe, lockd_before_ending_exe,
   lockd_before_ephemeral_exe, lockd_before_acl_copies_exe,
 ]

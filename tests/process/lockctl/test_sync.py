@@ -13,6 +13,7 @@ from harness.cell import LOCKCTL, run, shared_cell
 from harness.line_proxy import Meddler
 from harness.outcome import fails, ok
 from harness.program import Program
+from harness.programs import BUILD
 from harness.tap import case, main
 
 OTHER, USAGE, CONFLICT, NO_NODE, AGAIN, DENIED = 1, 64, 65, 66, 75, 77
@@ -402,6 +403,28 @@ def _():
         ok(cell.lockctl("put", "half/surplus", "x"))
         ok(cell.lockctl("import", "--delete", out, "half"))
         assert files_in(cell, "half") == before
+
+
+@case("on a file system that ignores case, export leaves out a name that would replace another")
+def _():
+    with setting() as (cell, source):
+        fill(source, {"App/x": "1", "Same": "2", "app/x": "3", "app/y": "4", "d/F": "5",
+                      "d/e/f": "6", "d/f": "7", "same": "2", "z": "8"})
+        ok(cell.lockctl("import", source, "cased"))
+        out = source.with_name("out")
+        export = ("env", f"LD_PRELOAD={BUILD}/tests/process/ignore_case.so", LOCKCTL, "--endpoints",
+                  cell.endpoints, "export", "cased", out)
+        for _ in range(2):
+            done = run(*export)
+            fails(OTHER, done, "out/app: ", "out/d/f: ", "out/same: ", "ignores case")
+            assert done.stderr.count(b"\n") == 3, done
+            assert {str(path.relative_to(out)): path.read_text() for path in out.rglob("*")
+                    if path.is_file()} == {"App/x": "1", "Same": "2", "d/F": "5", "d/e/f": "6",
+                                           "z": "8"}
+        ok(cell.lockctl("rm", "-r", "cased/app", "cased/d/f", "cased/same"))
+        ok(cell.lockctl("put", "cased/d/F", "changed"))
+        ok(run(*export))
+        assert (out / "d/F").read_text() == "changed"
 
 
 main()

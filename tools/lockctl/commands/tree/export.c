@@ -39,6 +39,8 @@ struct export_run {
     const char *target;
     int folder; /* Below 0: the target is an archive. */
     bool is_marked; /* This export has marked the folder as partial. */
+    struct folder_listing *listings;
+    char *left_out; /* The last path that the folder couldn't take, or NULL. */
     struct archive_target *archive;
     char why[ARCHIVE_WHY_MAX]; /* Why the archive can't be written. */
     struct list items;
@@ -120,6 +122,27 @@ static void finish_target(struct export_run *e)
     } else if (!folder_set_partial(e->folder, is_partial) && !e->batch.stopped) {
         fail_target(e, FOLDER_PARTIAL, strerror(errno));
     }
+}
+
+/* Returns false if the node is left out, because writing it or a directory above it would change
+ * an entry with a different name. */
+static bool has_own_name(struct export_run *e, const struct export_item *p)
+{
+    const size_t size = e->left_out != NULL ? strlen(e->left_out) : 0;
+    if (size > 0 && strncmp(p->path, e->left_out, size) == 0 && p->path[size] == '/') {
+        return false;
+    }
+    if (e->folder < 0 || !folder_has_alias(e->folder, p->path, &e->listings)) {
+        return true;
+    }
+    char *name = batch_join(e->target, p->path);
+    batch_refuse(&e->batch, name, EXIT_OTHER,
+                 "the file system ignores case or accents, and takes this name for another one in "
+                 "the folder; export to an archive, or delete that entry if it is outdated");
+    free(name);
+    free(e->left_out);
+    e->left_out = batch_join("", p->path);
+    return false;
 }
 
 static void write_item(struct export_run *e, const struct export_item *p, const void *content,
@@ -216,6 +239,9 @@ static void take_file(struct export_run *e, struct export_item *p)
         }
         return;
     }
+    if (!has_own_name(e, p)) {
+        return;
+    }
     const uint64_t ttl_ms = p->stat_call.answer->ttl_ms;
     e->with_ttl += ttl_ms > 0;
     if (p->unchanged) {
@@ -232,10 +258,10 @@ static void take_file(struct export_run *e, struct export_item *p)
 static void take_item(struct export_run *e)
 {
     struct export_item *p = LIST_ELEMENT(e->items.next, struct export_item, at);
-    if (p->stat.kind == LOCKD_DIRECTORY) {
-        write_item(e, p, /* content= */ NULL, /* size= */ 0, /* ttl_ms= */ 0);
-    } else {
+    if (p->stat.kind == LOCKD_FILE) {
         take_file(e, p);
+    } else if (has_own_name(e, p)) {
+        write_item(e, p, /* content= */ NULL, /* size= */ 0, /* ttl_ms= */ 0);
     }
     batch_progress(&e->batch, e->written + e->unchanged + e->directories, e->found);
     e->waiting--;
@@ -388,6 +414,8 @@ static enum exit_code cmd_export(struct lockctl *ctl, int argc, char **argv)
     batch_begin(&e.batch, ctl);
     const enum exit_code code = run(&e, name);
     archive_target_end(e.archive);
+    folder_forget(&e.listings);
+    free(e.left_out);
     if (e.folder >= 0) {
         close(e.folder);
     }

@@ -5,7 +5,10 @@
 #include "tools/lockctl/commands/tree/folder.h"
 
 #include "paxos/base/hash.h"
+#include "tools/lockctl/commands/tree/batch.h"
+#include "tools/lockctl/output/json_memory.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -128,6 +131,74 @@ bool folder_has(int folder, const char *path, uint64_t size, uint64_t checksum)
     }
     close(directory);
     return same;
+}
+
+/* The names in one directory, as the file system spells them. */
+struct folder_listing {
+    struct folder_listing *above; /* The nearest directory above that has been listed. */
+    json_t *names;                /* Its keys; NULL if the directory can't be listed. */
+    char path[];                  /* With a final slash; "" for the folder itself. */
+};
+
+static json_t *read_names(int directory)
+{
+    const int fd = openat(directory, ".", DIRECTORY_FLAGS);
+    DIR *entries = fd < 0 ? NULL : fdopendir(fd);
+    if (entries == NULL) {
+        if (fd >= 0) {
+            close(fd);
+        }
+        return NULL;
+    }
+    json_require_memory();
+    json_t *names = json_object();
+    for (const struct dirent *entry; (entry = readdir(entries)) != NULL;) {
+        json_object_set_new_nocheck(names, entry->d_name, json_null());
+    }
+    closedir(entries);
+    return names;
+}
+
+static void forget_last(struct folder_listing **listings)
+{
+    struct folder_listing *last = *listings;
+    *listings = last->above;
+    json_decref(last->names);
+    free(last);
+}
+
+void folder_forget(struct folder_listing **listings)
+{
+    while (*listings != NULL) {
+        forget_last(listings);
+    }
+}
+
+/* Inode numbers can't answer this: FUSE gives each spelling its own, and hard links share one.  A
+ * listing may be older than this export's files, because no name is asked about twice. */
+bool folder_has_alias(int folder, const char *path, struct folder_listing **listings)
+{
+    const char *name;
+    struct stat found;
+    const int directory = open_parent(folder, path, /* create= */ false, &name);
+    if (directory < 0) {
+        return false;
+    }
+    while (*listings != NULL && strncmp((*listings)->path, path, strlen((*listings)->path)) != 0) {
+        forget_last(listings);
+    }
+    const size_t size = (size_t)(name - path);
+    const bool exists = fstatat(directory, name, &found, AT_SYMLINK_NOFOLLOW) == 0;
+    if (exists && (*listings == NULL || strlen((*listings)->path) != size)) {
+        struct folder_listing *listing = batch_allocate(sizeof *listing + size + 1);
+        listing->above = *listings;
+        listing->names = read_names(directory);
+        memcpy(listing->path, path, size);
+        *listings = listing;
+    }
+    close(directory);
+    return exists && (*listings)->names != NULL &&
+           json_object_get((*listings)->names, name) == NULL;
 }
 
 static bool write_all(int file, const char *content, size_t size)

@@ -38,6 +38,13 @@ bool folder_set_partial(int folder, bool is_partial);
 /* Whether the folder has this file, with the same content. */
 bool folder_has(int folder, const char *path, uint64_t size, uint64_t checksum);
 
+/* Returns true if the file system takes `path` for an entry with a different name, as one that
+ * ignores case does.  `*listings` is a cache that starts as NULL; pass the paths in the order of
+ * ls -r, and free the cache with folder_forget(). */
+struct folder_listing;
+bool folder_has_alias(int folder, const char *path, struct folder_listing **listings);
+void folder_forget(struct folder_listing **listings);
+
 /* Writes a file, and creates its missing parents.  Returns false, with errno set, on
  * failure. */
 bool folder_write(int folder, const char *path, const void *content, size_t size,
