@@ -22,6 +22,7 @@ static FILE *open_input(const char *path)
 
 #define fopen(path, mode) open_input(path)
 #include "tools/lockctl/commands/write/txn_file.c"
+#include "tools/lockctl/os/input.c"
 
 static void check_operations(const struct lockd_op *operations, size_t count)
 {

@@ -300,8 +300,13 @@ def _():
             refused(cell.lockctl(command, "unread", "@/no/such/file"), "No such file")
             refused(cell.lockctl(command, "unread", "@/"), "Is a directory")
         refused(cell.lockctl("put", "/ls/local/unread", "1", "/ls/test/unread", "2"), "twice")
-        refused(cell.lockctl("put", "/ls/local/first", "-", "/ls/local/unread", "@/dev/stdin",
-                             stdin=b"x"), "only one VALUE")
+        for first, second, words in (("-", "-", "only one VALUE"),
+                                     ("-", "@/dev/stdin", "only once"),
+                                     ("@/proc/self/fd/0", "-", "only once")):
+            refused(cell.lockctl("put", "/ls/local/first", first, "/ls/local/unread", second,
+                                 stdin=b"x"), words)
+        put = {"op": "put", "name": "unread", "content_file": "/dev/stdin"}
+        refused(cell.lockctl("txn", stdin=json.dumps({"then": [put]}).encode()), "only once")
         refused(cell.lockctl("stat", "unread"), status=NO_NODE)
 
 

@@ -6,6 +6,7 @@
 #include "tools/lockctl/client/acl_list.h"
 #include "tools/lockctl/client/once.h"
 #include "tools/lockctl/commands/tree/batch.h"
+#include "tools/lockctl/os/input.h"
 #include "tools/lockctl/output/text.h"
 
 #include <errno.h>
@@ -15,7 +16,7 @@
 #include <unistd.h>
 
 enum {
-    CONTENT_MAX = 768 * 1024, /* More than a request can have. */
+    CONTENT_MAX = 768 * 1024, /* More than a request can have, so the cell refuses it. */
     TTL_MS_MIN = 1000,
 };
 
@@ -139,27 +140,11 @@ static enum exit_code print_outcome(const struct lockctl *ctl, const char *name,
     return code;
 }
 
-/* Reads a stream to its end, or up to CONTENT_MAX bytes, which the cell refuses as too large.
- * The caller frees the result.  Returns NULL, with errno set, on failure. */
-static char *read_all(FILE *in, size_t *ret_size)
-{
-    char *content = malloc(CONTENT_MAX);
-    if (content == NULL) {
-        return NULL;
-    }
-    *ret_size = fread(content, 1, CONTENT_MAX, in);
-    if (ferror(in)) {
-        free(content);
-        return NULL;
-    }
-    return content;
-}
-
 /* Reports a file that can't be read.  A VALUE such as a password may begin with @ by chance, so
  * the message repeats the path only if it has a slash. */
 static void report_unreadable(const struct lockctl *ctl, const char *path)
 {
-    const char *reason = strerror(errno);
+    const char *reason = input_strerror(errno);
     if (path == NULL) {
         print_error(ctl, /* name= */ NULL, "standard input: %s", reason);
     } else {
@@ -177,13 +162,10 @@ char *read_value(const struct lockctl *ctl, const char *value, size_t *ret_size)
         *ret_size = strlen(value);
         return strdup(value);
     }
-    FILE *file = use_stdin ? stdin : fopen(value + 1, "rbe");
-    char *content = file != NULL ? read_all(file, ret_size) : NULL;
+    const char *path = use_stdin ? NULL : value + 1;
+    char *content = input_read(path, CONTENT_MAX, ret_size);
     if (content == NULL) {
-        report_unreadable(ctl, use_stdin ? NULL : value + 1);
-    }
-    if (file != NULL && !use_stdin) {
-        fclose(file);
+        report_unreadable(ctl, path);
     }
     return content;
 }
@@ -288,14 +270,6 @@ static bool is_new_name(const struct writing *w, const struct lockd_op *operatio
     return true;
 }
 
-/* Under its other names, standard input is opened again, which rewinds a file but not a pipe. */
-static bool consumes_stdin(const char *value)
-{
-    return strcmp(value, "-") == 0 ||
-           ((strcmp(value, "@/dev/stdin") == 0 || strcmp(value, "@/dev/fd/0") == 0) &&
-            lseek(STDIN_FILENO, 0, SEEK_CUR) < 0);
-}
-
 /* Fills in the operations from the NAME VALUE pairs.  Returns false, with a message, if one is
  * invalid. */
 static bool take_pairs(const struct writing *w, struct lockd_op *operations, size_t count)
@@ -309,11 +283,11 @@ static bool take_pairs(const struct writing *w, struct lockd_op *operations, siz
         if (op->name == NULL || !is_new_name(w, operations, i)) {
             return false;
         }
-        if (consumes_stdin(value) && uses_stdin) {
+        if (strcmp(value, "-") == 0 && uses_stdin) {
             usage_error(w->ctl, "only one VALUE can be -, for standard input");
             return false;
         }
-        uses_stdin |= consumes_stdin(value);
+        uses_stdin |= strcmp(value, "-") == 0;
         op->content = read_value(w->ctl, value, &op->content_size);
         if (op->content == NULL) {
             return false;

@@ -8,6 +8,7 @@
 #include "tools/lockctl/commands/write/txn_file.h"
 
 #include "tools/lockctl/commands/tree/batch.h"
+#include "tools/lockctl/os/input.h"
 #include "tools/lockctl/output/json_members.h"
 #include "tools/lockctl/output/json_memory.h"
 
@@ -39,19 +40,10 @@ static bool refuse_file(const struct lockctl *ctl, const char *path, const char 
  * failure. */
 static char *read_file(const char *path, size_t size_max, size_t *ret_size)
 {
-    FILE *file = path != NULL ? fopen(path, "rbe") : stdin;
-    if (file == NULL) {
-        return NULL;
-    }
-    char *data = batch_allocate(size_max + 1);
-    *ret_size = fread(data, 1, size_max + 1, file);
-    int error = ferror(file) ? errno : *ret_size > size_max ? EFBIG : 0;
-    if (path != NULL) {
-        fclose(file);
-    }
-    if (error != 0) {
+    char *data = input_read(path, size_max + 1, ret_size);
+    if (data != NULL && *ret_size > size_max) {
         free(data);
-        errno = error;
+        errno = EFBIG;
         return NULL;
     }
     return data;
@@ -174,7 +166,7 @@ static bool take_content(const struct lockctl *ctl, const char *path, const char
     char *content = read_file(file, WIRE_LINE_MAX, &size);
     if (content == NULL) {
         print_error(ctl, /* name= */ NULL, "%s: %s[%zu]: %s: %s", shown(path), section, at, file,
-                    errno == EFBIG ? "a file holds at most 256 KiB" : strerror(errno));
+                    errno == EFBIG ? "a file holds at most 256 KiB" : input_strerror(errno));
     } else {
         json_object_del(item, "content_file");
         set_bytes(item, "content", content, size);
