@@ -360,10 +360,10 @@ def _():
 def _():
     with setting() as (cell, source):
         ok(cell.lockctl("put", "-p", "bare/d/f", "x"))
-        fill(source, {"module/.git": "gitdir: x"})
+        fill(source, {"module/.git": "gitdir: x", ".git/HEAD": "ref: x"})
         (source / "lost+found").mkdir()
         mount(source / "map", "..1", {})
-        archive = run("tar", "-C", source, "-c", "lost+found").stdout
+        archive = run("tar", "-C", source, "-c", "lost+found", "module", ".git").stdout
         for options in ((), ("--atomic",), ("--dry-run",)):
             for name in (source, source / "map", "-"):
                 fails(USAGE, cell.lockctl("import", "--delete", *options, name, "bare",

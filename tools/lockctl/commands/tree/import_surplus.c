@@ -9,6 +9,7 @@
 #include "tools/lockctl/commands/tree/import_run.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* --------------------------------------------------------------------- finding */
 
@@ -89,13 +90,19 @@ static size_t count_due(const struct import_run *i)
     return count;
 }
 
+static bool is_in_git(const char *path)
+{
+    return folder_is_named(path, IMPORT_GIT) || strstr(path, "/" IMPORT_GIT "/") != NULL ||
+           strncmp(path, IMPORT_GIT "/", strlen(IMPORT_GIT "/")) == 0;
+}
+
 /* Whether the source looks like a mistake, such as a fresh volume with its lost+found: it has no
- * file, and the import would delete a file or a directory's content.  A source of directories may
- * still delete other directories. */
+ * file outside IMPORT_GIT, and the import would delete a file or a directory's content.  A source
+ * of directories may still delete other directories. */
 static bool would_erase(const struct import_run *i)
 {
     for (size_t n = 0; n < i->list.count; n++) {
-        if (i->list.entries[n].kind == LOCKD_FILE) {
+        if (i->list.entries[n].kind == LOCKD_FILE && !is_in_git(i->list.entries[n].path)) {
             return false;
         }
     }
