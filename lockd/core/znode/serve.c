@@ -31,10 +31,15 @@ static void delay(struct service *s, struct zk_connection *c, uint64_t until_ms)
 
 /* A client takes a positive zxid as proof that it has all events up to that one.  On a new
  * connection, it authenticates before it sets its watches again, so those replies must have none.
- * The two values for "none" are ZooKeeper's. */
-static int64_t zxid_of_reply(const struct service *s, int32_t type, enum zk_error error)
+ * Nor has the reply to a large batch of watches, because the client may lose the connection before
+ * it has sent the next batch.  The two values for "none" are ZooKeeper's. */
+static int64_t zxid_of_reply(const struct service *s, const struct zk_request *q,
+                             enum zk_error error)
 {
-    if (type == ZK_AUTH || type == ZK_SASL) {
+    enum { FULL_BATCH_MIN = 64 * 1024 }; /* Clients split their watches at about 128 KiB. */
+    const bool sets_watches = q->type == ZK_SET_WATCHES || q->type == ZK_SET_WATCHES2;
+    if (q->type == ZK_AUTH || q->type == ZK_SASL ||
+        (sets_watches && q->rest.size >= FULL_BATCH_MIN)) {
         return 0;
     }
     return error == ZK_UNIMPLEMENTED ? ZK_NO_ZXID : znode_counts(s->state).zxid;
@@ -44,7 +49,7 @@ static struct writer begin_reply(struct service *s, struct zk_connection *c,
                                  const struct zk_request *q, enum zk_error error, size_t room)
 {
     struct writer w = zk_packet_begin(s, c, ZK_REPLY_HEAD + room);
-    zk_write_head(&w, q->xid, zxid_of_reply(s, q->type, error), error);
+    zk_write_head(&w, q->xid, zxid_of_reply(s, q, error), error);
     return w;
 }
 

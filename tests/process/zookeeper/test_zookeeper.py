@@ -171,6 +171,20 @@ def _():
             assert client.take_events() == [(zk.CHANGED, path)]
 
 
+@case("a client that loses its connection between two batches of watches misses no change")
+def _():
+    with serving_cell() as cell, connect(cell.master()) as writer:
+        path = writer.ok(zk.create("/batches-", kind=zk.SEQUENTIAL))
+        with connect(cell.master()) as old:
+            old.ok(zk.get_data(path, watch=True))
+        writer.ok(zk.set_data(path, b""))
+        with connect(cell.master(), old.session, zxid=old.zxid) as short:
+            short.ok(zk.set_watches(old.zxid, missing=[f"/{n:0200}" for n in range(600)]))
+        with connect(cell.master(), old.session, zxid=short.zxid) as client:
+            client.ok(zk.set_watches(client.zxid, [path]))
+            assert client.take_events() == [(zk.CHANGED, path)]
+
+
 @case("the replies to a failed authentication and to an unknown request have no zxid")
 def _():
     with serving_cell() as cell:
