@@ -106,6 +106,21 @@ def _():
                 authority, c + n, "sslclient", "-crl_check", "-CRLfile", "crl.pem")]
 
 
+@case("revoke takes each client's certificate in a file, but not the CA's")
+def _():
+    with Authority() as authority:
+        folder, clients = authority.folder, ("client-ann", "client-bob", "client-eve")
+        for name in clients:
+            authority.cert(*name.split("-"))
+        (folder / "two").write_text("".join((folder / f"{name}.pem").read_text()
+                                            for name in ("client-ann", "ca", "client-bob")))
+        authority.cert("revoke", folder / "two")
+        text = openssl(authority, "crl", "-in", "crl.pem", "-noout", "-text")[1]
+        assert text.count("Serial") == 2, text
+        assert [is_valid(authority, name, "sslclient", "-crl_check", "-CRLfile", "crl.pem")
+                for name in clients] == [False, False, True]
+
+
 @case("a later list from another CA program may drop entries, and an earlier one may not")
 def _():
     with Authority() as authority:

@@ -126,13 +126,11 @@ static bool find_beside(const struct cert_folder *f, const char *path, struct re
     return good;
 }
 
-bool cert_revoke_file(struct cert_folder *folder, const char *path, bool superseded)
+static bool revoke_one(struct cert_folder *folder, const char *path, X509 *x509, bool superseded)
 {
-    OPENSSL_STACK *chain = NULL;
-    bool good = cert_folder_read_items(folder, path, CERT_CERTIFICATE, &chain);
-    struct relatives r = {.x509 = OPENSSL_sk_value(chain, 0), .earlier = sk_X509_new_null()};
-    good = good && cert_folder_revoke(folder, path, r.x509) && find_beside(folder, path, &r) &&
-           find_in_folder(folder, &r);
+    struct relatives r = {.x509 = x509, .earlier = sk_X509_new_null()};
+    bool good = cert_folder_revoke(folder, path, x509) && find_beside(folder, path, &r) &&
+                find_in_folder(folder, &r);
     const int valid = sk_X509_num(r.earlier);
     for (int i = 0; good && superseded && i < valid; i++) {
         good = cert_folder_revoke(folder, path, sk_X509_value(r.earlier, i));
@@ -150,7 +148,21 @@ bool cert_revoke_file(struct cert_folder *folder, const char *path, bool superse
                     folder->dir);
     }
     sk_X509_pop_free(r.earlier, X509_free);
-    sk_X509_pop_free((STACK_OF(X509) *)chain, X509_free);
+    return good;
+}
+
+bool cert_revoke_file(struct cert_folder *folder, const char *path, bool superseded)
+{
+    OPENSSL_STACK *all = NULL;
+    bool good = cert_folder_read_items(folder, path, CERT_CERTIFICATE, &all);
+    for (int i = 0; good && i < OPENSSL_sk_num(all); i++) {
+        X509 *x509 = OPENSSL_sk_value(all, i);
+        /* The first certificate may be followed by its chain. */
+        if (i == 0 || (X509_check_ca(x509) == 0 && cert_folder_has_issued(folder, x509))) {
+            good = revoke_one(folder, path, x509, superseded);
+        }
+    }
+    sk_X509_pop_free((STACK_OF(X509) *)all, X509_free);
     return good;
 }
 

@@ -11,7 +11,7 @@
 
 #include "tools/lockctl/commands/cert/folder.h"
 
-/* Revokes the certificate at `path`.  Its valid predecessors, which are recorded beside it or in
+/* Revokes the certificates at `path`.  Their valid predecessors, which are recorded beside it or in
  * the folder, are revoked too if `superseded` is set, and otherwise cause a warning. */
 bool cert_revoke_file(struct cert_folder *folder, const char *path, bool superseded);
 
