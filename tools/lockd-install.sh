@@ -280,14 +280,19 @@ check_readmits_nobody() {
             "folder. Use the newest copy, or repeat lockctl cert drop-old-ca and lockctl setup" \
             "--update in this one. To trust that CA again, use --force"
     fi
-    [ -f "$files/crl.pem" ] || return 0
+    check_keeps_revocations "$files/crl.pem"
+    check_keeps_revocations "$files/earlier-crl.pem"
+}
+
+check_keeps_revocations() {
+    [ -f "$1" ] || return 0
     status=0
-    said=$(lockctl cert --dir "$stage" check-crl "$files/crl.pem" 2>&1) || status=$?
+    said=$(lockctl cert --dir "$stage" check-crl "$1" 2>&1) || status=$?
     case $status in
     0) ;;
     65)
         die "$folder would undo a revocation, so it may come from an old copy of the cell's" \
-            "folder DIR. Copy $files/crl.pem to that machine as FILE, run lockctl cert --dir" \
+            "folder DIR. Copy $1 to that machine as FILE, run lockctl cert --dir" \
             "DIR/tls merge-crl FILE and lockctl setup --dir DIR --update, and deliver again." \
             "To undo the revocation, use --force"
         ;;
@@ -362,13 +367,39 @@ set_aside() {
     echo "lockd-install: the earlier $1 is kept as $kept" >&2
 }
 
-# A folder whose newest CA is an older one of this machine is a step back, and drops nothing.
+# A folder whose newest CA is an older one of this machine is a step back, and drops nothing.  The
+# newer CA may return, so its revocations are kept.
 record_dropped_cas() {
     trusted=$(list_cas "$stage/ca.pem")
-    ! list_cas "$files/ca.pem" | sed 1d | grep -qxF "$(echo "$trusted" | head -n 1)" || return 0
+    [ -z "$force" ] || rm -f "$files/earlier-crl.pem"
+    if list_cas "$files/ca.pem" | sed 1d | grep -qxF "$(echo "$trusted" | head -n 1)"; then
+        [ -n "$force" ] || [ ! -f "$files/crl.pem" ] ||
+            cat "$files/crl.pem" >>"$files/earlier-crl.pem"
+        return
+    fi
     dropped=$(list_cas "$files/ca.pem" | grep -vxF "$trusted") || return 0
     echo "$dropped" >>"$files/dropped-cas"
     sync "$files/dropped-cas"
+}
+
+# Prints the checksums of the named files in the folder $1.
+checksums() {
+    (cd "$1" && shift && sha256sum "$@")
+}
+
+# $files/installed has the checksums of all files that were ever installed.  Release 0.4.0 wrote no
+# such list, so its keys and certificates can't be told from an operator's.
+record_installed() {
+    for name in lockd.json lockctl.env manifest; do
+        [ -e "$files/installed" ] || [ ! -e "$files/manifest" ] || [ ! -e "$files/$name" ] ||
+            checksums "$files" "$name"
+    done >"$stage/installed"
+    [ ! -e "$files/installed" ] || cat "$files/installed" >>"$stage/installed"
+    for name in lockd.json lockctl.env $copied; do
+        checksums "$stage" "$name"
+    done | sort -u -o "$stage/installed" - "$stage/installed"
+    sync "$stage/installed"
+    mv "$stage/installed" "$files/installed"
 }
 
 # $files/lockd.json is the configuration as it was installed, by which an edit shows.
@@ -389,10 +420,12 @@ install_files() {
         mv "$stage/config" "$config"
     fi
     [ -z "$known" ] || record_dropped_cas
+    record_installed
     for name in lockd.json lockctl.env $copied; do
         if ! cmp -s "$stage/$name" "$files/$name"; then
-            # Without a manifest, the file isn't a copy from a folder of lockctl setup.
-            [ -e "$files/manifest" ] || [ ! -e "$files/$name" ] || set_aside "$files/$name"
+            [ ! -e "$files/$name" ] ||
+                grep -qxF "$(checksums "$files" "$name")" "$files/installed" ||
+                set_aside "$files/$name"
             sync "$stage/$name"
             mv "$stage/$name" "$files/$name"
         fi

@@ -197,7 +197,11 @@ def _():
 
         ok(site.shell("cp -a a d"))
         ok(deliver("new-ca"))
+        ok(deliver("client eve"))
+        ok(site.shell("cp -a a e"))
+        ok(deliver("revoke a/tls/client-eve.pem"))
         ok(deliver(folder="d"))  # A step back that readmits no certificate.
+        fails(OTHER, deliver(folder="e"), "would undo a revocation")
         ok(deliver())
         ok(deliver(f"replica a 1 {site.address}", "drop-old-ca"))
         fails(OTHER, deliver(folder="c"), "a CA that was dropped")
@@ -217,9 +221,11 @@ def _():
         ok(machine.try_install())
         ok(site.shell("lockctl setup --dir a --renew"))
         ok(machine.try_install())
+        (etc / "a/replica.key").write_text("placed by hand")
+        ok(machine.try_install())
         assert {path.name: path.read_text() for path in etc.rglob("*.old*")} == {
             "a.json.old": "a.json.old", "a.json.old.2": "a.json",
-            "replica.key.old": "a/replica.key"}
+            "replica.key.old": "a/replica.key", "replica.key.old.2": "placed by hand"}
 
 
 @case("lockd-install listens on all interfaces behind NAT, and works without systemd")
