@@ -99,7 +99,7 @@ struct wire_group_link {
 #define WIRE_REVOCATION_LIST_ENTRIES(FIELD, OBJECT, LIST) \
     FIELD(HEX, ca, "ca", REQUIRED, "A hash of the name and key id of the list's CA.") \
     FIELD(NUMBER, issued_ms, "issued_ms", REQUIRED, "The Unix time at which it was issued.") \
-    FIELD(NUMBER, revoked, "revoked", REQUIRED, "The number of certificates on the list.")
+    FIELD(NUMBER, entries, "entries", REQUIRED, "The number of certificates on the list.")
 
 /* The version of a CA's revocation list that a replica uses. */
 struct wire_revocation_list {

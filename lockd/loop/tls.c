@@ -162,7 +162,7 @@ uint32_t loop_list_revocation_lists(const struct loop *l, struct wire_revocation
         ret_lists[i] = (struct wire_revocation_list){
             .ca = v->ca,
             .issued_ms = v->issued_s > 0 ? (uint64_t)v->issued_s * 1000 : 0,
-            .revoked = v->revoked};
+            .entries = v->revoked};
     }
     return versions.count;
 }

@@ -176,6 +176,7 @@ static void add_serving(struct judgement *j, struct health_cell *cell)
     if (add_links(j, cell) || j->h->count > before) {
         cell->state = HEALTH_CELL_WEAK;
     }
+    health_add_group_revocations(j->h, j->group, cell->status);
 }
 
 static void add_replaced(struct health *h, const struct health_cell *cell)

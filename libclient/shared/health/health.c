@@ -214,41 +214,6 @@ void health_add_state(struct health *h, const struct wire_status *status)
     }
 }
 
-/* Whether the replica has an older revocation list of some CA than `other`.  A list that only one
- * of them reports proves nothing: the CA may be changing, or the other's lockd may be older. */
-static bool has_older_list(const struct wire_status *status, const struct wire_status *other)
-{
-    for (uint32_t i = 0; i < status->revocation_lists_count; i++) {
-        const struct wire_revocation_list *own = &status->revocation_lists[i];
-        for (uint32_t j = 0; j < other->revocation_lists_count; j++) {
-            const struct wire_revocation_list *list = &other->revocation_lists[j];
-            if (own->ca == list->ca &&
-                (own->issued_ms != list->issued_ms ? own->issued_ms < list->issued_ms
-                                                   : own->revoked < list->revoked)) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
-static void add_older_list(struct health *h, const struct wire_status *status,
-                           const struct health_answer *answers, size_t count)
-{
-    for (size_t i = 0; i < count; i++) {
-        const struct wire_status *other = answers[i].status;
-        if (other != NULL && !answers[i].foreign && other->replica != status->replica &&
-            has_older_list(status, other)) {
-            health_add(h, status->replica,
-                       "has an older revocation list than replica %" PRIu64 ", and may admit "
-                       "revoked certificates: deliver its folder of lockctl setup again, or copy "
-                       "the current crl.pem to its host",
-                       other->replica);
-            return;
-        }
-    }
-}
-
 /* ------------------------------------------------------------------------- cell */
 
 /* Returns for how many more seconds a restored cell grants no locks.  Rounds up, so that a
@@ -365,7 +330,7 @@ void health_judge_cell(struct health *h, const struct wire_status *master,
                        answer->status->cell.data);
         } else if (answer->status != NULL && !answer->duplicate) {
             health_add_state(h, answer->status);
-            add_older_list(h, answer->status, answers, count);
+            health_add_revocations(h, answer->status, answers, count);
         }
     }
 }

@@ -5,7 +5,7 @@
 #ifndef LIBCLIENT_SHARED_HEALTH_INTERNAL_H
 #define LIBCLIENT_SHARED_HEALTH_INTERNAL_H
 
-#include "libclient/shared/health/health.h"
+#include "libclient/shared/health/group.h"
 
 #include <string.h>
 
@@ -51,6 +51,13 @@ void health_add_unlinked(struct health *h);
  * health_add_state() adds what only the replica itself reports: its state and its warnings. */
 void health_add_progress(struct health *h, const struct wire_member *m);
 void health_add_state(struct health *h, const struct wire_status *status);
+
+/* revocations.c: these add a finding if a replica may admit certificates that the other replicas
+ * refuse, and if a cell may admit certificates that the other cells refuse. */
+void health_add_revocations(struct health *h, const struct wire_status *status,
+                            const struct health_answer *answers, size_t count);
+void health_add_group_revocations(struct health *h, const struct health_group *group,
+                                  const struct wire_status *master);
 
 /* health_judge_cell() if `master` is NULL, or has withheld its status. */
 void health_judge_without_master(struct health *h, const struct wire_status *master,

@@ -14,6 +14,9 @@
 #define LINK(to, state_)                                                                       \
     .group_links = &(const struct wire_group_link){TEXT(to), TEXT(state_), TEXT("the reason")}, \
     .group_links_count = 1
+#define LIST(issued)                                                                           \
+    .revocation_lists = &(const struct wire_revocation_list){.ca = 1, .issued_ms = (issued)},  \
+    .revocation_lists_count = 1
 #define MOVE(phase, ms)                                                                        \
     .group_move = TEXT(phase), .group_move_ms = (ms), .group_move_cell = TEXT("east")
 
@@ -69,6 +72,9 @@ static const struct row rows[] = {
      .west = {.reservations = 1, .reserved_ms = 5000, .reserved_home = TEXT("east")}},
     {"a refused link", WEAK_LATER, "the reason", .west = {LINK("east", "refused")}},
     {"other access lists", WEAK_LATER, "access lists differ", .acls = 1},
+    {"the same revocations", FINE, .east = {LIST(1000)}, .west = {LIST(1000)}},
+    {"a missed revocation", HEALTH_HEALTHY, HEALTH_HEALTHY, HEALTH_CELL_HEALTHY,
+     "older revocation list than the cell east", .east = {LIST(2000)}, .west = {LIST(1000)}},
 };
 
 struct scene {

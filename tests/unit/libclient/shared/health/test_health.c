@@ -458,7 +458,7 @@ static void words_of_a_cell(void **state)
 static void older_revocation_lists(void **state)
 {
     (void)state;
-    static const struct wire_revocation_list newest = {.ca = 1, .issued_ms = 2000, .revoked = 5};
+    static const struct wire_revocation_list newest = {.ca = 1, .issued_ms = 2000, .entries = 5};
     static const struct {
         const char *name;
         struct wire_revocation_list list; /* Of the master.  Without a CA, it reports none. */
@@ -487,6 +487,16 @@ static void older_revocation_lists(void **state)
         assert_int_equal(h.verdict, HEALTH_HEALTHY);
         check_findings(lists[i].name, &h, findings);
     }
+
+    const struct wire_revocation_list both[] = {newest, {.ca = 2, .issued_ms = 3000}};
+    const struct wire_status one = {MASTER, .revocation_lists = both, .revocation_lists_count = 2},
+                             other = {FOLLOWER, .revocation_lists = &newest,
+                                      .revocation_lists_count = 1};
+    const struct health_answer answers[] = {ANSWER(1, .status = &one), ANSWER(2, .status = &other)};
+    health_judge_cell(&h, &one, answers, 2);
+    assert_int_equal(h.verdict, HEALTH_HEALTHY);
+    check_findings("a CA that only one has dropped", &h,
+                   (const char *const[FINDINGS]){"1: trusts a CA that replica 2 doesn't"});
     health_free(&h);
 }
 
