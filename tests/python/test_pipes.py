@@ -22,6 +22,13 @@ for _ in range(2):
         print(cell.whoami(), cell.lockctl("whoami").status)
 """
 
+AGENT = """
+import pathlib, sys, time
+while True:
+    pathlib.Path(sys.argv[2]).write_bytes(pathlib.Path(sys.argv[1]).read_bytes())
+    time.sleep(0.05)
+"""
+
 
 def test_variables_name_pipes(endpoints):
     pipes = " ".join(f'LOCKD_{name}=<(cat "$LOCKD_{name}")'
@@ -44,6 +51,18 @@ def test_named_pipe_is_written_once(cell, tmp_path):
         thread.submit(pipe.write_bytes, pathlib.Path(os.environ["LOCKD_KEY"]).read_bytes())
         with lockd.connect(cell.endpoints, key=pipe) as client:
             assert client.whoami() == asyncio.run(work())
+
+
+def test_named_pipe_that_an_agent_refills_is_read_again(endpoints, tmp_path):
+    pipe, key = tmp_path / "key", tmp_path / "served"
+    os.mkfifo(pipe)
+    key.write_bytes(pathlib.Path(os.environ["LOCKD_KEY"]).read_bytes())
+    with subprocess.Popen([sys.executable, "-c", AGENT, key, pipe]) as agent:
+        try:
+            with lockd.connect(endpoints, key=pipe) as client:
+                assert client.whoami() and client._options.key == str(pipe)
+        finally:
+            agent.kill()
 
 
 @pytest.mark.parametrize("content, text", [(b"", " is empty"), (b"text", ": there is no valid")])
