@@ -152,7 +152,8 @@ async def in_a_group(call):
 @pytest.mark.parametrize("child", [
     in_a_group, lambda call: asyncio.wait([asyncio.create_task(call)]),
     asyncio.gather, asyncio.shield, asyncio.create_task, lambda call: asyncio.wait_for(call, 600),
-    lambda call: asyncio.gather(asyncio.wait_for(call, 600))])
+    lambda call: asyncio.gather(asyncio.wait_for(call, 600)),
+    lambda call: next(asyncio.as_completed([call]))])
 def test_child_of_the_holder_deletes(endpoints, child):
     async def work():
         async with lockd.aio.connect(endpoints) as cell:

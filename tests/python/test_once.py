@@ -4,13 +4,17 @@
 from __future__ import annotations
 
 import asyncio
+import collections
 import contextlib
+import csv
 import datetime
 import functools
 import inspect
+import io
 import itertools
 import json
 import pathlib
+import re
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor, as_completed
@@ -239,6 +243,9 @@ async def test_iterator_in_a_result_runs_under_the_lock(client, name):
              (lambda held: (each for each in in_a_pool(held)), list),
              (lambda held: pathlib.Path(__file__).parent.glob("test_once.p[y]"),
               lambda result: [path.exists() for path in result] * 2),
+             (lambda held: map(bool, re.finditer("a", "aa")), list),
+             (lambda held: map(bool, csv.reader(io.StringIO("a\nb"))), list),
+             (lambda held: map(bool, collections.OrderedDict(a=1, b=2).items()), list),
              (lambda held: {"a": [(1, work(held))]}, lambda result: list(result["a"][0][1]))]
     for number, (function, items) in enumerate(cases):
         job = once(client, f"{name}/{number}", function)
@@ -263,14 +270,21 @@ async def test_failure_in_a_result_is_the_jobs(client, name):
 
 @both_shells
 async def test_iterator_that_cant_be_listed_is_refused(client, name):
+    kept = {}
     for job in (lambda held: map(str, itertools.count()),
                 lambda held: (line for line in iter(threading.Event().wait, None)),
                 lambda held: (pair for pair in itertools.groupby("aabb")),
+                lambda held: kept.setdefault("rows", map(str, "ab")),
+                lambda held: {"rows": kept.setdefault("more", (row for row in "ab"))},
                 lambda held: (item for item in generator()),
                 lambda held: (coroutine() for _ in "ab"),
                 lambda held: contextlib.contextmanager(generator)()):
         with pytest.raises(TypeError, match="without the lock"):
             await done(once(client, name, job)())
+
+
+def held_of(named):
+    return named["held"]
 
 
 @both_shells
@@ -289,6 +303,8 @@ async def test_decorators_below_once_get_held_as_they_accept_it(client, name):
             lambda *arguments, **named: arguments[1].token and job(*arguments, **named),
             lambda *arguments, **named: job(*arguments),
             lambda *arguments, **named: job(*arguments, **{keyword: named[keyword]}),
+            lambda *arguments, **named: (lambda: job(*arguments, held=named["held"]))(),
+            lambda *arguments, **named: held_of(named).token and job(*arguments, **named),
             lambda day, **named: job(day, **named),
             lambda day, lock, **named: job(day, lock), lambda day, held, /: job(day, held),
             positional, None]):

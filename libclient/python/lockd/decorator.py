@@ -109,13 +109,17 @@ class Job(Function):
 
 
 def _mentions_held(wrapper: Callable[..., Any]) -> bool:
-    """Whether a wrapper has the string "held", as for kwargs["held"]."""
+    """Whether a wrapper or its helpers have the string "held", as for kwargs["held"]."""
     function = wrapper if inspect.isfunction(wrapper) else type(wrapper).__call__
-    values = [*getattr(getattr(function, "__code__", None), "co_consts", ()),
+    code, names = getattr(function, "__code__", None), getattr(function, "__globals__", {})
+    helpers = filter(inspect.isfunction, map(names.get, getattr(code, "co_names", ())))
+    values = [code, *(helper.__code__ for helper in helpers),
               *getattr(wrapper, "__dict__", {}).values()]
     for cell in getattr(function, "__closure__", None) or ():
         with contextlib.suppress(ValueError):  # The variable has no value.
             values.append(cell.cell_contents)
+    for value in values:
+        values += value.co_consts if inspect.iscode(value) else ()
     return any(isinstance(value, str) and value == "held" for value in values)
 
 

@@ -10,20 +10,26 @@ from __future__ import annotations
 
 import collections
 import concurrent.futures
+import csv
 import gc
 import inspect
+import io
 import itertools
+import types
 from typing import Any, Dict, Iterable, Iterator, List, Tuple
 
 from lockd.decorator import is_future, stop_if_unfinished
 
 _CONTAINERS = (list, tuple, set, frozenset, dict)
 _SAMPLES: Tuple[Iterable[object], ...] = (
-    [], (), set(), {}, {}.values(), {}.items(), range(0), "", "\xff", b"", collections.deque())
-_ADAPTERS = (enumerate, zip, map, filter, reversed, type(reversed([])),
+    [], (), set(), {}, {}.values(), {}.items(), range(0), "", "\xff", b"", collections.deque(),
+    collections.OrderedDict(), reversed([]), reversed({}), reversed({}.values()),
+    reversed({}.items()), csv.reader([]), io.StringIO(), io.BytesIO())
+_ADAPTERS = (enumerate, zip, map, filter, reversed,
              *(type(iter(sample)) for sample in _SAMPLES))
 # These never end, or have items that the next item invalidates.
 _NOT_LISTABLE = (itertools.count, itertools.cycle, itertools.repeat, itertools.groupby)
+_SHARED_MAX = 100  # How many expressions _is_shared() compares with each reference in the heap.
 # Generators from these modules, as from Executor.map() or Path.glob(), do none of the job's work.
 _LIBRARIES = ("concurrent", "multiprocessing", "glob", "os", "pathlib")
 
@@ -64,7 +70,7 @@ def computed(result: Any) -> Any:
             return _replay(items) if inspect.isgenerator(value) else iter(items)
         return value
 
-    return replace(result)
+    return result if _is_shared(result) else replace(result)
 
 
 def refuse_unfinished(name: str, result: object, awaitable: bool) -> None:
@@ -126,7 +132,23 @@ def _delivers(part: object) -> bool:
 
 def _is_listable(iterator: object) -> bool:
     return (_is_expression(iterator) or _delivers(iterator) or _has_ended(iterator)
-            or (_is_adapter(iterator) and not isinstance(iterator, _NOT_LISTABLE)))
+            or (_is_adapter(iterator) and not isinstance(iterator, _NOT_LISTABLE))
+            or any(type(each.__self__).__module__ == "_sre"  # From re.finditer().
+                   for each in gc.get_referents(iterator) if inspect.isbuiltin(each)))
+
+
+def _is_shared(result: object) -> bool:
+    """Whether the program keeps an expression of the result elsewhere too, as in `return
+    self.rows`.  Computing the expression would leave that copy empty."""
+    parts = _parts_of(result)
+    expressions = list(filter(_is_expression, parts))[:_SHARED_MAX]
+    own = {id(parts), id(expressions), *map(id, parts),
+           *(id(part.gi_frame.f_locals) for part in parts
+             if inspect.isgenerator(part) and part.gi_frame is not None)}
+    passing = (types.FrameType, types.CoroutineType, StopIteration)
+    return bool(expressions) and not all(
+        id(holder) in own or isinstance(holder, passing) or is_future(holder)
+        for holder in gc.get_referrers(*expressions))
 
 
 def _has_ended(part: object) -> bool:

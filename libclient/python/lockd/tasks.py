@@ -14,7 +14,7 @@ from typing import Any, List
 
 def waits_for(waiter: object, task: object) -> bool:
     """Whether the end of an asyncio task would wake another, directly or through gather(),
-    shield(), wait(), wait_for(), a TaskGroup or further tasks."""
+    shield(), wait(), wait_for(), as_completed(), a TaskGroup or further tasks."""
     futures, seen = [task], {id(task)}
     for future in futures:
         if future is waiter:
@@ -36,4 +36,7 @@ def _known_to(callback: Any) -> List[object]:
     for cell in getattr(callback, "__closure__", None) or ():
         with contextlib.suppress(ValueError):  # The variable has no value.
             known.append(cell.cell_contents)
+    for queue in (getattr(owner, "_done", None), *known):  # The results of as_completed().
+        if type(queue).__module__ == "asyncio.queues":
+            known += getattr(queue, "_getters", ())
     return known
