@@ -212,11 +212,11 @@ def check_keep(group: Group, folder: pathlib.Path) -> None:
     compressed, shared = map(pathlib.Path, made[1:])
     (compressed / "east.backup").rename(compressed / "east.backup.gz")
     (compressed / "west.backup.sha256").touch()
-    ok(group.root.admin("backup", shared / "before-upgrade.backup"))
+    ok(group.root.admin("backup", shared / "east.backup.mine"))
     (shared / "notes.backup.txt").touch()
     newest = back_up(group, folder, "--keep", "1")["directory"]
     assert sorted(map(str, folder.iterdir())) == [str(shared), newest]
-    assert {file.name for file in shared.iterdir()} == {"before-upgrade.backup", "notes.backup.txt"}
+    assert {file.name for file in shared.iterdir()} == {"east.backup.mine", "notes.backup.txt"}
 
 
 def check_hold(group: Group) -> None:

@@ -221,8 +221,8 @@ static bool is_of_a_cell(const struct backup_folder *f, const char *set, const c
 }
 
 /* Deletes the files of the cells that `newest` or `oldest_kept` has from the group backup `set`,
- * and then the folder.  Other files stay.  That is an error unless they are named like backups,
- * because scripts rely on both results. */
+ * and then the folder.  Other files stay, and so does a backup of a single cell.  That is an error
+ * unless they are named like backups, because scripts rely on both results. */
 static bool remove_set(const struct backup_folder *f, const char *set, const char *newest,
                        const char *oldest_kept)
 {
@@ -233,7 +233,9 @@ static bool remove_set(const struct backup_folder *f, const char *set, const cha
     size_t left = 0, spared = 0;
     for (const struct dirent *file; (file = readdir(files)) != NULL;) {
         const char *name = file->d_name;
-        if (is_of_a_cell(f, newest, name) || is_of_a_cell(f, oldest_kept, name)) {
+        const struct backup_origin origin = origin_of(f, set, name);
+        const bool is_separate = origin.cell_id[0] != '\0' && !origin.of_group;
+        if (!is_separate && (is_of_a_cell(f, newest, name) || is_of_a_cell(f, oldest_kept, name))) {
             left += unlinkat(dirfd(files), name, /* flags= */ 0) != 0;
         } else if (strstr(name, SET_SUFFIX) != NULL) {
             spared++;
