@@ -146,6 +146,7 @@ struct group_order {
         } maps;
         struct {
             struct bytes after; /* List the names that sort after this one. */
+            bool instances;     /* Add each node's instance number.  Release 0.4.0 ignores this. */
         } names;
         struct {
             uint64_t index; /* Which piece of the serialised directory to return, from 0. */
@@ -314,7 +315,8 @@ struct group_report {
     union {
         struct bytes data; /* The result of any query, for code that only copies or encodes it. */
         struct bytes map;  /* GROUP_MAPS: the map's text; empty if the cell has no such map. */
-        /* GROUP_NAMES: sorted names, each followed by '\n'; empty if there are no more. */
+        /* GROUP_NAMES: sorted names, each followed by '\n'; empty if there are no more.  With
+         * `instances`, a slash and the instance number in hexadecimal come before the '\n'. */
         struct bytes names;
         /* For the query GROUP_PROBE with the verdict GROUP_UNBOUND: the label of a session that
          * delays the migration, because its client has no session at the destination cell yet. */
@@ -402,6 +404,7 @@ static inline struct group_raw_order group_order_to_raw(const struct group_order
         raw.amount = o->maps.next;
     } else if (o->step == GROUP_NAMES) {
         raw.name = o->names.after;
+        raw.amount = o->names.instances;
     } else if (o->step == GROUP_READ) {
         raw.amount = o->read.index;
     } else if (o->step == GROUP_SEAL) {
@@ -454,6 +457,7 @@ static inline struct group_order group_order_from_raw(const struct group_raw_ord
         o.maps.next = raw->amount != 0;
     } else if (o.step == GROUP_NAMES) {
         o.names.after = raw->name;
+        o.names.instances = raw->amount != 0;
     } else if (o.step == GROUP_READ) {
         o.read.index = raw->amount;
     } else if (o.step == GROUP_SEAL) {

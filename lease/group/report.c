@@ -104,14 +104,26 @@ void lease_group_report(const struct lease_state *l, uint64_t cell, enum group_v
     assert(!w->failed);
 }
 
-/* Appends one page of this cell's top-level names, from the first that sorts after `after`. */
-static void append_names(const struct lease_state *l, struct bytes after, struct writer *w)
+static void append_instance(const struct node *node, struct writer *w)
+{
+    write_u8(w, '/');
+    for (int shift = 60; shift >= 0; shift -= 4) {
+        write_u8(w, (uint8_t)"0123456789abcdef"[(node_instance(node) >> shift) & 15]);
+    }
+}
+
+/* Appends one page of this cell's top-level names. */
+static void append_names(const struct lease_state *l, const struct group_order *query,
+                         struct writer *w)
 {
     const size_t begin = w->size;
-    for (const struct node *node = node_first_after(l->root, after);
+    for (const struct node *node = node_first_after(l->root, query->names.after);
          node != NULL && w->size - begin < NAMES_PAGE_BYTES; node = node_next(node)) {
         if (group_is_sharded(node_name(node))) {
             write_raw(w, node->name, node->name_size);
+            if (query->names.instances) {
+                append_instance(node, w);
+            }
             write_u8(w, '\n');
         }
     }
@@ -124,7 +136,7 @@ static void append_page(const struct lease_state *l, const struct group_order *q
 {
     const size_t begin = w->size;
     if (query->step == GROUP_NAMES) {
-        append_names(l, query->names.after, w);
+        append_names(l, query, w);
     } else {
         acl_page_append(l, query, w);
     }

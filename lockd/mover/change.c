@@ -15,12 +15,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-/* An upper bound on how far the revision counter of a permanently failed ("lost") cell can be ahead
- * of the other cells' counters.  It equals months of writes at full speed.  When a cell is lost,
- * the other cells skip ahead by this much.  The range of revisions allows a few thousand such
- * jumps. */
-#define LOST_LEAD_MAX (UINT64_C(1) << 40)
-
 static void seal_next(struct mover *m);
 static void assign_next(struct mover *m);
 static void open_next(struct mover *m);

@@ -3,15 +3,20 @@
  * duplicates.c -- decides whether a map change may delete a restored cell's copy of a top-level
  * name that another cell has too.  Without the operator's consent, the copy must be outdated.
  *
- * While the map lists a cell, no other cell can create that cell's names.  So if the map still
- * lists the cell from which the backup was taken, the name has moved between the two cells, and the
- * later copy is the current one.  A running cell has the later copy, and so has the backup with the
- * higher epoch.  Two backups of one epoch have no known order.
+ * Two copies with one instance number are the same node, which has moved between the two cells, so
+ * the later copy is the current one.  A running cell has the later copy, and so has the backup with
+ * the higher epoch.  Two backups of one epoch have no known order.
  *
- * If the map no longer lists that cell, the group may have given the name up, and a client may have
- * created it again.  The two copies are then unrelated.
+ * Otherwise a client has created the name again, after the old node was deleted or lost.  If no
+ * cell was lost between the two creations, the old node was deleted on purpose.  A loss shows in
+ * the instance numbers, which then skip ahead.
+ *
+ * Neither rule holds for a cell that the group has removed, because the group may since have
+ * restored an older copy of the same node from another backup.
  */
 #include "lockd/mover/internal.h"
+
+#include "paxos/base/min_max.h"
 
 #include <inttypes.h>
 
@@ -20,7 +25,7 @@ enum { DELETIONS_SHOWN_MAX = 20 };
 
 static bool awaits_readmission(const struct peer *peer)
 {
-    return peer->cell.report.membership == GROUP_RESTORED && !peer->member;
+    return (peer->cell.report.membership == GROUP_RESTORED || peer->is_successor) && !peer->member;
 }
 
 bool mover_readmits(const struct mover *m)
@@ -33,16 +38,23 @@ bool mover_readmits(const struct mover *m)
     return false;
 }
 
-/* Returns true if the group has removed or replaced the cell since the backup was taken. */
-static bool has_lost_its_place(const struct mover *m, const struct peer *restored)
+/* Returns true if the group has removed the restored cell since its backup. */
+static bool rejoins(const struct peer *peer)
 {
-    const struct group_cell *member = group_cell_by_name(&m->in_force.map, restored->cell.name);
-    for (uint32_t i = 0; member != NULL && i < restored->map_ids_count; i++) {
-        if (restored->map_ids[i] == member->id) {
-            return false;
-        }
-    }
-    return true;
+    return awaits_readmission(peer) && !peer->is_successor;
+}
+
+static bool are_parted_by_loss(const struct copy *a, const struct copy *b)
+{
+    const uint64_t first = min_of(a->instance, b->instance);
+    return rejoins(a->at) || rejoins(b->at) ||
+           (first != 0 && max_of(a->instance, b->instance) - first >= LOST_LEAD_MAX);
+}
+
+static bool are_unordered(const struct copy *a, const struct copy *b)
+{
+    return a->rank == COPY_RESTORED && b->rank == COPY_RESTORED && awaits_readmission(a->at) &&
+           a->at->cell.report.epoch == b->at->cell.report.epoch;
 }
 
 /* Returns the copy that supersedes `copy` if that is a restored cell's copy, and NULL otherwise. */
@@ -55,54 +67,43 @@ static const struct copy *superseding(const struct mover *m, const struct copy *
     return kept->at != copy->at && awaits_readmission(copy->at) ? kept : NULL;
 }
 
-/* Returns the cell whose readmission would delete `copy` although it may not be outdated, or
- * NULL. */
-static const struct peer *endangering(const struct mover *m, const struct copy *copy)
-{
-    const struct copy *kept = superseding(m, copy);
-    if (kept == NULL) {
-        return NULL;
-    }
-    const bool both_restored = awaits_readmission(kept->at);
-    if (both_restored && has_lost_its_place(m, kept->at)) {
-        return kept->at;
-    }
-    const bool unordered = both_restored && copy->rank == COPY_RESTORED &&
-                           copy->at->cell.report.epoch == kept->at->cell.report.epoch;
-    return unordered || has_lost_its_place(m, copy->at) ? copy->at : NULL;
-}
-
 bool mover_refuse_deletions(struct mover *m)
 {
     const struct peer *refused = NULL;
-    bool between_backups = false;
+    bool unordered = false;
     for (size_t i = 0; i < m->names.count && !m->goal.discards_duplicates; i++) {
-        const struct copy *copy = &m->names.copies[i];
-        const struct peer *cause = endangering(m, copy);
-        if (cause == NULL) {
+        const struct copy *copy = &m->names.copies[i], *kept = superseding(m, copy);
+        if (kept == NULL || !(are_unordered(kept, copy) || are_parted_by_loss(kept, copy))) {
             continue;
         }
-        const struct peer *kept = superseding(m, copy)->at;
-        refused = refused != NULL ? refused : cause;
-        between_backups = between_backups || awaits_readmission(kept);
+        if (refused == NULL) {
+            /* Leaving out a cell that rejoins lets the others be readmitted. */
+            refused = rejoins(kept->at) ? kept->at : copy->at;
+        }
+        unordered = unordered || are_unordered(kept, copy);
         if (m->goal.kind != MOVER_FINISH) {
             mover_note(m, "%.*s: both %.*s and %.*s have this name; the copy in %.*s would be lost",
-                       SHOWN(copy->name), SHOWN(kept->cell.name), SHOWN(copy->at->cell.name),
+                       SHOWN(copy->name), SHOWN(kept->at->cell.name), SHOWN(copy->at->cell.name),
                        SHOWN(copy->at->cell.name));
         }
     }
     if (refused == NULL) {
         return false;
     }
+    if (refused->is_successor && refused->cell.report.seal != 0) {
+        mover_note(m, "no top-level name can be created until %.*s is readmitted",
+                   SHOWN(refused->cell.name));
+    }
     mover_reject(m, refused,
                  "the cell %.*s wasn't readmitted: that would delete restored data which may be "
                  "the only or the newest copy. %s --discard-duplicates",
                  SHOWN(refused->cell.name),
-                 between_backups
-                     ? "Of two restored copies, lockctl group add keeps the one in the cell that "
-                       "you name first. So name the cell with the newest backup first, and add"
-                     : "To keep the data, save the group's copies with lockctl export, delete them "
-                       "with lockctl rm -r, and repeat the command. To delete the data, add");
+                 !unordered ? "To keep the data, save the group's copies with lockctl export, "
+                              "delete them with lockctl rm -r, and repeat the command. To delete "
+                              "the data, add"
+                 : m->goal.kind == MOVER_REMOVE
+                     ? "Give the cell with the newest backup as --endpoints, and add"
+                     : "In lockctl group add, name the cell with the newest backup first, and add");
     return true;
 }
 

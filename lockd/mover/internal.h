@@ -29,6 +29,12 @@ enum {
     MOVER_TEXT_MAX = 1024,
 };
 
+/* An upper bound on how far the revision counter of a permanently failed ("lost") cell can be ahead
+ * of the other cells' counters.  It equals months of writes at full speed.  When a cell is lost,
+ * the other cells skip ahead by this much.  The range of revisions allows a few thousand such
+ * jumps. */
+#define LOST_LEAD_MAX (UINT64_C(1) << 40)
+
 #define MOVER_PRINTF(at) __attribute__((format(printf, at, (at) + 1)))
 
 typedef void mover_step(struct mover *m);
@@ -59,9 +65,6 @@ struct peer {
     uint8_t adopt;
     /* During a map change: where the operator's command names the cell, counted from 0. */
     uint32_t position;
-    /* The ids in the cell's own map.  In a restored cell, that is the map of its backup. */
-    uint64_t map_ids[GROUP_CELLS_MAX];
-    uint32_t map_ids_count;
     uint8_t name[GROUP_NAME_MAX], endpoints[GROUP_ENDPOINTS_MAX];
     struct name_buffer outgoing, incoming;
 };
@@ -82,6 +85,7 @@ struct copy {
      * copy_list. */
     struct bytes name;
     enum copy_rank rank;
+    uint64_t instance;  /* The node's instance number, which a migration keeps; 0: unknown. */
     struct peer *at;    /* The cell in which this copy of the directory was found. */
     struct peer *to;    /* For a migration: the destination cell. */
     struct peer *owner; /* During a map change: the cell that keeps the directory. */

@@ -104,7 +104,8 @@ static void ask_for_page(struct mover *m, struct bytes after)
         memcpy(m->listing.after.data, after.data, after.size);
     }
     const struct group_order order = {.step = GROUP_NAMES,
-                                      .names.after = bytes_of(m->listing.after.data, after.size)};
+                                      .names.after = bytes_of(m->listing.after.data, after.size),
+                                      .names.instances = true};
     mover_send(m, m->listing.peers[m->listing.next], order, on_page);
 }
 
@@ -147,9 +148,10 @@ static void on_page(struct mover *m)
     }
     struct bytes last = m->order.names.after;
     for (struct bytes rest = m->report.names; rest.size > 0;) {
-        const struct copy copy = {
-            .name = group_cut(&rest, '\n'), .rank = rank_of(peer), .at = peer};
-        if (copy.name.size > GROUP_TOP_MAX || bytes_compare(copy.name, last) <= 0) {
+        struct bytes line = group_cut(&rest, '\n');
+        struct copy copy = {.name = group_cut(&line, '/'), .rank = rank_of(peer), .at = peer};
+        if (copy.name.size > GROUP_TOP_MAX || bytes_compare(copy.name, last) <= 0 ||
+            (line.size > 0 && !group_parse_number(line, 16, &copy.instance))) {
             mover_end(m, MOVER_REFUSED, "the cell %.*s has sent a malformed list of names",
                       SHOWN(peer->cell.name));
             return;

@@ -24,6 +24,7 @@ static const struct sample {
 } samples[] = {
     {{.step = GROUP_MAPS, .maps.next = true}, .amount = 1},
     {{.step = GROUP_NAMES, .names.after = TEXT("web")}, .name = TEXT("web")},
+    {{.step = GROUP_NAMES, .names.instances = true}, .amount = 1},
     {{.step = GROUP_READ, .migration = 2, .read.index = 3}, .number = 2, .amount = 3},
     {{.step = GROUP_SEAL,
       .seal = {.map = TEXT("map"), .nonce = 2, .known_epoch = 3, .lost_cell = 4, .orphans = 1}},

@@ -34,6 +34,7 @@ struct world {
     uint64_t now_ms, last_id;
     struct rng rng;
     unsigned loss_percent; /* The chance of losing an order, and of losing its answer. */
+    bool lists_no_instances; /* The cells answer like release 0.4.0. */
     uint64_t orders, steps[GROUP_STEP_LAST + 1], copies;
     void (*before)(struct world *w, struct cell *to, const struct group_order *order);
     char notes[NOTES_SIZE]; /* The mover's first progress messages, and its final message. */
@@ -136,7 +137,11 @@ static inline void deliver(struct world *w, struct mover *m, const struct mover_
         mover_receive(m, w->now_ms, NULL);
         return;
     }
-    const struct group_report report = tell(cell, &action->order);
+    struct group_order order = action->order;
+    if (order.step == GROUP_NAMES && w->lists_no_instances) {
+        order.names.instances = false;
+    }
+    const struct group_report report = tell(cell, &order);
     for (unsigned i = 0; i < w->watched && !group_is_query(action->order.step); i++) {
         owner(w, name_of(i));
     }

@@ -66,12 +66,28 @@ static void restore_after_replacing(struct world *w)
     restore_open(w, B, later);
 }
 
-static void (*const mishaps[])(struct world *) = {restore_after_giving_up, restore_after_replacing};
+/* After the backup of b, n0 moved to a cell that joined, and was then given up. */
+static void restore_after_giving_up_another(struct world *w)
+{
+    form(w, 3, NAMES);
+    succeed(w, goal_of(w, MOVER_MOVE, "n0", B));
+    struct lease_state *backup = back_up(w, B);
+    succeed(w, adding(w, D));
+    succeed(w, goal_of(w, MOVER_PIN, "n0", A));
+    succeed(w, goal_of(w, MOVER_MOVE, "n0", D));
+    succeed(w, giving_up(w, D));
+    restore_open(w, B, backup);
+}
+
+static void (*const mishaps[])(struct world *) = {restore_after_giving_up, restore_after_replacing,
+                                                  restore_after_giving_up_another};
+
+enum { MISHAPS = sizeof mishaps / sizeof mishaps[0] };
 
 static void test_a_name_that_was_created_again_is_refused_at_once(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < 2; i++) {
+    for (size_t i = 0; i < MISHAPS; i++) {
         struct world w;
         mishaps[i](&w);
         create_again(&w);
@@ -100,20 +116,22 @@ static void create_before_seal(struct world *w, struct cell *to, const struct gr
 static void test_a_name_that_is_created_at_the_last_moment(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < 2; i++) {
+    for (size_t i = 0; i < MISHAPS; i++) {
         struct world w;
         mishaps[i](&w);
         w.before = create_before_seal;
         expect(&w, adding(&w, B), MOVER_REFUSED, "--discard-duplicates");
         if (mishaps[i] == restore_after_giving_up) {
             assert_quiet(&w, A, 2);
+        } else {
+            assert_non_null(strstr(w.notes, "no top-level name can be created"));
         }
         (void)run(&w, finishing(&w, A));
         assert_content(&w.cells[B], "n0");
 
         must(w.cells[has(&w.cells[A], "n0") ? A : C].l, delete_any("n0"));
         succeed(&w, adding(&w, B));
-        assert_balanced(&w, A, 3);
+        assert_served(&w, "n0");
         world_end(&w);
     }
 }
@@ -151,6 +169,49 @@ static void test_an_outdated_copy_needs_no_consent(void **state)
     (void)state;
     struct world w;
     expect(&w, readmit_story(&w), MOVER_DONE, "keeping the copy in c, and deleting");
+    assert_balanced(&w, A, 3);
+    world_end(&w);
+}
+
+/* n0 leaves b after the backup.  Either it is then deleted and created again, or b has already been
+ * restored from that backup once. */
+static void test_a_name_that_has_only_moved_or_was_deleted_needs_no_consent(void **state)
+{
+    (void)state;
+    for (int restores = 1; restores <= 2; restores++) {
+        struct world w;
+        form(&w, 3, NAMES);
+        succeed(&w, goal_of(&w, MOVER_PIN, "n0", B));
+        struct lease_state *backup = back_up(&w, B);
+        if (restores == 2) {
+            restore_open(&w, B, back_up(&w, B));
+            succeed(&w, adding(&w, B));
+        }
+        succeed(&w, goal_of(&w, MOVER_PIN, "n0", A));
+        if (restores == 1) {
+            must(w.cells[A].l, delete_any("n0"));
+        }
+        create_again(&w);
+        restore_open(&w, B, backup);
+        succeed(&w, adding(&w, B));
+        assert_served(&w, "again");
+        world_end(&w);
+    }
+}
+
+static void test_without_instance_numbers_only_a_removed_cell_is_refused(void **state)
+{
+    (void)state;
+    struct world w;
+    restore_after_giving_up(&w);
+    create_again(&w);
+    w.lists_no_instances = true;
+    expect(&w, adding(&w, B), MOVER_REFUSED, "n0: both");
+    world_end(&w);
+
+    const struct mover_goal goal = readmit_story(&w);
+    w.lists_no_instances = true;
+    succeed(&w, goal);
     assert_balanced(&w, A, 3);
     world_end(&w);
 }
@@ -193,6 +254,36 @@ static void test_the_operator_orders_backups_of_one_epoch(void **state)
     }
 }
 
+static void test_a_cell_that_was_given_up_may_have_the_newer_copy(void **state)
+{
+    (void)state;
+    struct world w;
+    restore_both(&w, B, C, MOVER_PIN);
+    succeed(&w, giving_up(&w, C));
+    assert_served(&w, "n0");
+    w.cells[C].down = false;
+    expect(&w, adding(&w, C), MOVER_REFUSED, "n0: both");
+    assert_content(&w.cells[C], "newer");
+    world_end(&w);
+}
+
+static void test_a_removal_prefers_the_cell_at_its_endpoints(void **state)
+{
+    (void)state;
+    struct world w;
+    restore_both(&w, B, C, MOVER_MOVE);
+    const struct group_cell entry = {
+        .name = text("c"), .id = w.cells[C].id, .endpoints = text("c")};
+    struct mover_goal goal = through(C, giving_up(&w, A));
+    goal.no_survivor = true;
+    goal.restored_cells = &entry;
+    goal.restored_count = 1;
+    expect(&w, goal, MOVER_REFUSED, "newest backup as --endpoints");
+    succeed(&w, discarding(goal));
+    assert_served(&w, "newer");
+    world_end(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -201,8 +292,12 @@ int main(void)
         cmocka_unit_test(test_a_master_that_finishes_the_change_deletes_nothing),
         cmocka_unit_test(test_giving_another_cell_up_readmits_under_the_same_rule),
         cmocka_unit_test(test_an_outdated_copy_needs_no_consent),
+        cmocka_unit_test(test_a_name_that_has_only_moved_or_was_deleted_needs_no_consent),
+        cmocka_unit_test(test_without_instance_numbers_only_a_removed_cell_is_refused),
         cmocka_unit_test(test_the_backup_with_the_higher_epoch_keeps_the_name),
         cmocka_unit_test(test_the_operator_orders_backups_of_one_epoch),
+        cmocka_unit_test(test_a_cell_that_was_given_up_may_have_the_newer_copy),
+        cmocka_unit_test(test_a_removal_prefers_the_cell_at_its_endpoints),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
