@@ -355,8 +355,8 @@ void mover_apply_finish(struct mover *m, struct group_map *map);
 /* Returns true if the map change takes in a cell that was restored from a backup. */
 bool mover_readmits(const struct mover *m);
 
-/* Checks whether the map change would delete a restored copy in `m->names` that may not be
- * outdated.  If so, calls mover_reject(), and returns true. */
+/* Checks whether the map change would delete a restored copy in `m->names` that might be
+ * current.  If so, calls mover_reject(), and returns true. */
 bool mover_refuse_deletions(struct mover *m);
 
 /* Reports the restored copies in `m->names` that the map change is about to delete. */

@@ -100,9 +100,8 @@ struct mover_goal {
      * restored from backups are readmitted only if a surviving member answers.  The reason is that
      * a backup's shard map may lack cells that joined later and are still running. */
     bool no_survivor;
-    /* The operator allows a readmission to delete copies of top-level names that may not be
-     * outdated.  Of two backups with one epoch, the cell that this goal lists first keeps the
-     * name. */
+    /* The operator allows a readmission to delete copies of top-level names that might be current.
+     * Of two backups with one epoch, the cell that this goal lists first keeps the name. */
     bool discards_duplicates;
 
     bool lost; /* MOVER_REMOVE: the cell has stopped permanently, and its data is abandoned. */

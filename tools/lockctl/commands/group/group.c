@@ -51,8 +51,8 @@ static const struct option_row group_options[] = {
              "that member joined; that member must have stopped permanently"},
     {"discard-duplicates", SETS_FLAG(struct group_command, goal.discards_duplicates),
      .verbs = {"add", "remove"},
-     .help = "readmit restored cells although that deletes copies of top-level names which may not "
-             "be outdated"},
+     .help = "readmit restored cells although that deletes copies of top-level names which might "
+             "be the only or the newest ones"},
     {"lost", SETS_FLAG(struct group_command, goal.lost), .verbs = {"remove"},
      .help = "the cell has stopped permanently, so give up its names"},
     {"no-survivor", SETS_FLAG(struct group_command, goal.no_survivor),
