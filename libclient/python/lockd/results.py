@@ -141,7 +141,8 @@ def _is_shared(result: object) -> bool:
     """Whether the program keeps an expression of the result elsewhere too, as in `return
     self.rows`.  Computing the expression would leave that copy empty."""
     parts = _parts_of(result)
-    expressions = list(filter(_is_expression, parts))[:_SHARED_MAX]
+    # A list would be copied into a tuple of arguments, which would be another holder.
+    expressions = tuple(filter(_is_expression, parts))[:_SHARED_MAX]
     own = {id(parts), id(expressions), *map(id, parts),
            *(id(part.gi_frame.f_locals) for part in parts
              if inspect.isgenerator(part) and part.gi_frame is not None)}
