@@ -11,8 +11,8 @@
  * cell was lost between the two creations, the old node was deleted on purpose.  A loss shows in
  * the instance numbers, which then skip ahead.
  *
- * Neither rule holds for a cell that the group has removed, because the group may since have
- * restored an older copy of the same node from another backup.
+ * Neither rule holds if the group has removed or replaced the cell since its backup, because the
+ * group's copy of the same node may then come from an older backup.
  */
 #include "lockd/mover/internal.h"
 
@@ -38,17 +38,25 @@ bool mover_readmits(const struct mover *m)
     return false;
 }
 
-/* Returns true if the group has removed the restored cell since its backup. */
-static bool rejoins(const struct peer *peer)
+/* Returns true if the group has removed or replaced the restored cell since its backup. */
+static bool has_lost_its_place(const struct mover *m, const struct peer *peer)
 {
-    return awaits_readmission(peer) && !peer->is_successor;
+    const struct group_cell *member = group_cell_by_name(&m->in_force.map, peer->cell.name);
+    for (uint32_t i = 0; member != NULL && i < peer->map_ids_count; i++) {
+        if (peer->map_ids[i] == member->id) {
+            return false;
+        }
+    }
+    return peer->cell.report.membership == GROUP_RESTORED && !peer->member;
 }
 
-static bool are_parted_by_loss(const struct copy *a, const struct copy *b)
+/* The instance numbers skip ahead from the survivors' counters, which the lost cell may have
+ * passed.  So the gap can be less than LOST_LEAD_MAX. */
+static bool are_parted_by_loss(const struct mover *m, const struct copy *a, const struct copy *b)
 {
     const uint64_t first = min_of(a->instance, b->instance);
-    return rejoins(a->at) || rejoins(b->at) ||
-           (first != 0 && max_of(a->instance, b->instance) - first >= LOST_LEAD_MAX);
+    return has_lost_its_place(m, a->at) || has_lost_its_place(m, b->at) ||
+           (first != 0 && max_of(a->instance, b->instance) - first >= LOST_LEAD_MAX / 2);
 }
 
 static bool are_unordered(const struct copy *a, const struct copy *b)
@@ -73,12 +81,12 @@ bool mover_refuse_deletions(struct mover *m)
     bool unordered = false;
     for (size_t i = 0; i < m->names.count && !m->goal.discards_duplicates; i++) {
         const struct copy *copy = &m->names.copies[i], *kept = superseding(m, copy);
-        if (kept == NULL || !(are_unordered(kept, copy) || are_parted_by_loss(kept, copy))) {
+        if (kept == NULL || !(are_unordered(kept, copy) || are_parted_by_loss(m, kept, copy))) {
             continue;
         }
         if (refused == NULL) {
-            /* Leaving out a cell that rejoins lets the others be readmitted. */
-            refused = rejoins(kept->at) ? kept->at : copy->at;
+            /* Leaving out a cell that replaces no member lets the others be readmitted. */
+            refused = awaits_readmission(kept->at) && !kept->at->is_successor ? kept->at : copy->at;
         }
         unordered = unordered || are_unordered(kept, copy);
         if (m->goal.kind != MOVER_FINISH) {

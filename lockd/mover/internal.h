@@ -65,6 +65,9 @@ struct peer {
     uint8_t adopt;
     /* During a map change: where the operator's command names the cell, counted from 0. */
     uint32_t position;
+    /* The ids in the cell's own map.  In a restored cell, that is the map of its backup. */
+    uint64_t map_ids[GROUP_CELLS_MAX];
+    uint32_t map_ids_count;
     uint8_t name[GROUP_NAME_MAX], endpoints[GROUP_ENDPOINTS_MAX];
     struct name_buffer outgoing, incoming;
 };

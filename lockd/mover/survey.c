@@ -249,6 +249,10 @@ static void on_map(struct mover *m)
         mover_retry(m, "the map keeps changing");
         return;
     }
+    for (uint32_t i = 0; !sealed && i < m->parsed.cells_count; i++) {
+        m->asked->map_ids[i] = m->parsed.cells[i].id;
+        m->asked->map_ids_count = i + 1;
+    }
     struct held_map *held = sealed ? &m->sealed : &m->in_force;
     if (m->parsed.epoch > held->map.epoch) {
         held->size = report->map.size;

@@ -173,33 +173,41 @@ static void test_an_outdated_copy_needs_no_consent(void **state)
     world_end(&w);
 }
 
-/* n0 leaves b after the backup.  Either it is then deleted and created again, or b has already been
- * restored from that backup once. */
-static void test_a_name_that_has_only_moved_or_was_deleted_needs_no_consent(void **state)
+static void test_a_name_that_was_deleted_on_purpose_needs_no_consent(void **state)
 {
     (void)state;
-    for (int restores = 1; restores <= 2; restores++) {
-        struct world w;
-        form(&w, 3, NAMES);
-        succeed(&w, goal_of(&w, MOVER_PIN, "n0", B));
-        struct lease_state *backup = back_up(&w, B);
-        if (restores == 2) {
-            restore_open(&w, B, back_up(&w, B));
-            succeed(&w, adding(&w, B));
-        }
-        succeed(&w, goal_of(&w, MOVER_PIN, "n0", A));
-        if (restores == 1) {
-            must(w.cells[A].l, delete_any("n0"));
-        }
-        create_again(&w);
-        restore_open(&w, B, backup);
-        succeed(&w, adding(&w, B));
-        assert_served(&w, "again");
-        world_end(&w);
-    }
+    struct world w;
+    form(&w, 3, NAMES);
+    succeed(&w, goal_of(&w, MOVER_PIN, "n0", B));
+    struct lease_state *backup = back_up(&w, B);
+    succeed(&w, goal_of(&w, MOVER_PIN, "n0", A));
+    must(w.cells[A].l, delete_any("n0"));
+    create_again(&w);
+    restore_open(&w, B, backup);
+    succeed(&w, adding(&w, B));
+    assert_served(&w, "again");
+    world_end(&w);
 }
 
-static void test_without_instance_numbers_only_a_removed_cell_is_refused(void **state)
+static void test_the_group_may_have_its_copy_from_an_older_backup(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 3, NAMES);
+    succeed(&w, goal_of(&w, MOVER_PIN, "n0", A));
+    succeed(&w, goal_of(&w, MOVER_MOVE, "n0", B));
+    struct lease_state *earlier = back_up(&w, B);
+    must(w.cells[B].l, put("n0", "newer"));
+    struct lease_state *later = back_up(&w, B);
+    restore_open(&w, B, earlier);
+    succeed(&w, adding(&w, B));
+    restore_open(&w, B, later);
+    expect(&w, adding(&w, B), MOVER_REFUSED, "n0: both a and b");
+    assert_content(&w.cells[B], "newer");
+    world_end(&w);
+}
+
+static void test_cells_that_list_no_instance_numbers(void **state)
 {
     (void)state;
     struct world w;
@@ -292,8 +300,9 @@ int main(void)
         cmocka_unit_test(test_a_master_that_finishes_the_change_deletes_nothing),
         cmocka_unit_test(test_giving_another_cell_up_readmits_under_the_same_rule),
         cmocka_unit_test(test_an_outdated_copy_needs_no_consent),
-        cmocka_unit_test(test_a_name_that_has_only_moved_or_was_deleted_needs_no_consent),
-        cmocka_unit_test(test_without_instance_numbers_only_a_removed_cell_is_refused),
+        cmocka_unit_test(test_a_name_that_was_deleted_on_purpose_needs_no_consent),
+        cmocka_unit_test(test_the_group_may_have_its_copy_from_an_older_backup),
+        cmocka_unit_test(test_cells_that_list_no_instance_numbers),
         cmocka_unit_test(test_the_backup_with_the_higher_epoch_keeps_the_name),
         cmocka_unit_test(test_the_operator_orders_backups_of_one_epoch),
         cmocka_unit_test(test_a_cell_that_was_given_up_may_have_the_newer_copy),
