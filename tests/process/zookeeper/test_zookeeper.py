@@ -158,13 +158,19 @@ def _():
                     (zk.CHILDREN_CHANGED, root), (zk.CHILDREN_CHANGED, again)]
 
 
+def miss_a_change(cell, writer):
+    """Returns a disconnected client, and a znode that it watches and that has changed since."""
+    path = writer.ok(zk.create("/missed-", kind=zk.SEQUENTIAL))
+    with connect(cell.master()) as old:
+        old.ok(zk.get_data(path, watch=True))
+    writer.ok(zk.set_data(path, b""))
+    return old, path
+
+
 @case("a reply that overtakes a client's setWatches hides no missed change")
 def _():
     with serving_cell() as cell, connect(cell.master()) as writer:
-        path = writer.ok(zk.create("/overtaken-", kind=zk.SEQUENTIAL))
-        with connect(cell.master()) as old:
-            old.ok(zk.get_data(path, watch=True))
-        writer.ok(zk.set_data(path, b""))
+        old, path = miss_a_change(cell, writer)
         with connect(cell.followers()[0], old.session, zxid=old.zxid) as client:
             client.ok(zk.get_data("/"))
             client.ok(zk.set_watches(client.zxid, [path]))
@@ -174,10 +180,7 @@ def _():
 @case("a client that loses its connection between two batches of watches misses no change")
 def _():
     with serving_cell() as cell, connect(cell.master()) as writer:
-        path = writer.ok(zk.create("/batches-", kind=zk.SEQUENTIAL))
-        with connect(cell.master()) as old:
-            old.ok(zk.get_data(path, watch=True))
-        writer.ok(zk.set_data(path, b""))
+        old, path = miss_a_change(cell, writer)
         with connect(cell.master(), old.session, zxid=old.zxid) as short:
             short.ok(zk.set_watches(old.zxid, missing=[f"/{n:0200}" for n in range(600)]))
         with connect(cell.master(), old.session, zxid=short.zxid) as client:

@@ -77,7 +77,7 @@ static const struct {
 
 enum { STORIES = sizeof stories / sizeof stories[0] };
 
-/* Returns the goal of the cell's master, which treats the latest visible change as abandoned. */
+/* Returns the goal with which the cell's master finishes the latest interrupted map change. */
 static inline struct mover_goal finishing(struct world *w, unsigned cell)
 {
     struct mover_goal goal = {.kind = MOVER_FINISH,
