@@ -387,6 +387,8 @@ def _():
         (out / "d/c").mkdir(parents=True)
         fails(OTHER, cell.lockctl("export", "half", out), "in the way")
         (out / "d/c").rmdir()
+        ok(cell.lockctl("put", "-p", "other-half/a", "1"))
+        ok(cell.lockctl("export", "other-half", out))
         archive = shutil.make_archive(str(out), "tar", out)
         for part, name in ((out, "half"), (out / "d", "half/d"), (archive, "half")):
             fails(USAGE, cell.lockctl("import", "--delete", part, name), "export again")

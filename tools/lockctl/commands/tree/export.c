@@ -9,6 +9,7 @@
 #include "tools/lockctl/commands/tree/archive_target.h"
 #include "tools/lockctl/commands/tree/folder.h"
 #include "tools/lockctl/commands/tree/walk.h"
+#include "tools/lockctl/output/text.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -104,11 +105,19 @@ static bool open_target(struct export_run *e)
     return !e->batch.stopped;
 }
 
+static bool set_partial(const struct export_run *e, bool is_partial)
+{
+    /* /ls/local and the cell's own name are the same source. */
+    const char *root = e->walk.root;
+    return folder_set_partial(e->folder, root + strlen(root) - below_cell(text_of(root)).size,
+                              is_partial);
+}
+
 /* Marks the folder before its first file is written, so that the mark survives a kill or a full
  * disk.  An export that finds nothing changed writes nothing. */
 static bool mark_folder(struct export_run *e)
 {
-    e->is_marked = e->is_marked || folder_set_partial(e->folder, /* is_partial= */ true);
+    e->is_marked = e->is_marked || set_partial(e, /* is_partial= */ true);
     return e->is_marked;
 }
 
@@ -119,7 +128,7 @@ static void finish_target(struct export_run *e)
         if (!e->batch.stopped && !archive_target_finish(e->archive, is_partial)) {
             fail_target(e, "", e->why);
         }
-    } else if (!folder_set_partial(e->folder, is_partial) && !e->batch.stopped) {
+    } else if (!set_partial(e, is_partial) && !e->batch.stopped) {
         fail_target(e, FOLDER_PARTIAL, strerror(errno));
     }
 }

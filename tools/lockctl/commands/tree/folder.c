@@ -11,6 +11,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -93,15 +94,19 @@ bool folder_add_directory(int folder, const char *path)
     return directory >= 0;
 }
 
-bool folder_set_partial(int folder, bool is_partial)
+bool folder_set_partial(int folder, const char *source, bool is_partial)
 {
+    char mark[sizeof FOLDER_PARTIAL "/0123456789abcdef"];
+    snprintf(mark, sizeof mark, FOLDER_PARTIAL "/%016" PRIx64, hash64(source, strlen(source)));
     if (is_partial) {
         /* An export may be allowed to write only to the folders below this one. */
-        return mkdirat(folder, FOLDER_PARTIAL, 0777) == 0 || errno == EEXIST || errno == EACCES ||
-               errno == EROFS;
+        return folder_add_directory(folder, mark) || errno == EACCES || errno == EROFS;
     }
-    return faccessat(folder, FOLDER_PARTIAL, F_OK, 0) != 0 ||
-           unlinkat(folder, FOLDER_PARTIAL, AT_REMOVEDIR) == 0;
+    if (faccessat(folder, FOLDER_PARTIAL, F_OK, 0) != 0) {
+        return true;
+    }
+    return (unlinkat(folder, mark, AT_REMOVEDIR) == 0 || errno == ENOENT) &&
+           (unlinkat(folder, FOLDER_PARTIAL, AT_REMOVEDIR) == 0 || errno == ENOTEMPTY);
 }
 
 static bool has_content(int file, uint64_t size, uint64_t checksum)

@@ -15,8 +15,8 @@
 
 /* The name of an unfinished file.  The next export overwrites it. */
 #define FOLDER_UNFINISHED ".lockctl-unfinished"
-/* An empty directory at the top of a folder whose export is running, or has failed.  It isn't a
- * file, so that programs which read all exported files don't find it. */
+/* A directory at the top of a folder whose export is running, or has failed.  It has an empty
+ * directory for each such source, and no file, which programs would take for an exported one. */
 #define FOLDER_PARTIAL ".lockctl-partial-export"
 /* The file that has the content of the directory in which it is.  Archives have it, too. */
 #define FOLDER_CONTENT ".lockctl-directory"
@@ -32,8 +32,9 @@ int folder_open(const char *path);
 /* Creates a directory and its missing parents.  Returns false, with errno set, on failure. */
 bool folder_add_directory(int folder, const char *path);
 
-/* Creates or deletes FOLDER_PARTIAL.  Returns false, with errno set, on failure. */
-bool folder_set_partial(int folder, bool is_partial);
+/* Adds or removes the mark in FOLDER_PARTIAL for `source`, a path in the cell.  Returns false, with
+ * errno set, on failure. */
+bool folder_set_partial(int folder, const char *source, bool is_partial);
 
 /* Whether the folder has this file, with the same content. */
 bool folder_has(int folder, const char *path, uint64_t size, uint64_t checksum);

@@ -98,7 +98,8 @@ static bool is_foreign_acl(struct import_list *list, const char *path)
 struct import_entry *import_list_add(struct import_list *list, const char *path,
                                      enum lockd_kind kind, uint64_t size)
 {
-    if (kind == LOCKD_DIRECTORY && folder_is_named(path, FOLDER_PARTIAL)) {
+    if (kind == LOCKD_DIRECTORY &&
+        (folder_is_named(path, FOLDER_PARTIAL) || strstr(path, FOLDER_PARTIAL "/") != NULL)) {
         list->is_partial = true;
         return NULL;
     }
