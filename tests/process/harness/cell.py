@@ -358,7 +358,22 @@ class Cell:
             replica.wait_ready()
         if not self.plain:
             self.restrict()
-        return self.master()
+        return self.elected()
+
+    def elected(self):
+        """The master after a start.  A late candidate may outbid the first one, whatever the lease.
+        So a cell that must keep its master is ready only when all its replicas follow that one."""
+        if self.settings.get("master_lease_ms", 0) < STEADY["master_lease_ms"]:
+            return self.master()
+
+        def unopposed():
+            statuses = {replica: replica.status() or {} for replica in self.running()}
+            if len({(one.get("master_id"), one.get("epoch")) for one in statuses.values()}) > 1:
+                return None
+            return next((replica for replica, one in statuses.items()
+                         if one.get("serving") and "via" not in one), None)
+
+        return wait_for("a master that all replicas follow", unopposed, 20)
 
     def restrict(self):
         """Gives the running cell its access lists.  All replicas know the credential afterwards."""
@@ -404,7 +419,7 @@ class Cell:
             replica.start(wait=False)
         for replica in killed:
             replica.wait_ready()
-        return self.master()
+        return self.elected()
 
     @property
     def addresses(self):

@@ -150,7 +150,7 @@ class Group:
         for replica in killed:
             replica.wait_ready()
         for cell in self.cells.values():
-            cell.master()
+            cell.elected()
 
     def restore(self, name: str, backup: pathlib.Path) -> None:
         """Destroys a cell, and restores its first replica from the backup.  New replicas, with
