@@ -168,8 +168,8 @@ static void print_list(struct view *v, struct wire_buffer *b)
 {
     const struct sessions *all = v->own;
     char id[HEX_U64_DIGITS];
-    const struct wire_text after = wire_text_of(id, sizeof id);
     hex_encode_u64(all->cursor, id);
+    const struct wire_text after = wire_text_of(id, sizeof id);
     HTML(b, "<h1>Sessions</h1>\n<section>\n");
     put_search_form(v, b, "Label, principal or id");
     if (v->needs.sessions_count > 0) {
