@@ -96,7 +96,7 @@ if get_option('b_sanitize') == 'none'
                           'haproxy': ['haproxy'],
                           'forwarded_python': ['forwarded_clients', 'Python'],
                           'scenarios-in-group': ['scenarios', 'between the cells of a group']}
-    unsanitized_needs += python_native
+    unsanitized_needs += python_package
   endif
   foreach name, arguments : unsanitized_tests
     test('process-' + name, python, args: [process_runner, meson.project_build_root(), arguments],

@@ -45,7 +45,7 @@ if python_with_pytest.found() and is_variable('python_native')
                   '-m', 'pytest', '-p', 'no:terminalreporter', '-p', 'no:cacheprovider',
                   '--capture=no', files('test_' + name + '.py')],
            depends: [lockd_exe, lockctl_exe, lockd_previous_exe, lockd_before_ephemeral_exe,
-                     python_native],
+                     python_package],
            env: python_env, suite: suites, protocol: 'tap', timeout: 0)
     endif
   endforeach

@@ -20,6 +20,7 @@ python_native = shared_module('_native', python_native_source,
   install: true, install_dir: python_dir)
 
 # Copied next to it, so that the package can be used from the build folder.
+python_package = [python_native]
 foreach file : [
   '__init__.py', '_native.pyi', 'acl.py', 'acquire.py', 'calls.py', 'cell.py', 'claims.py',
   'copying.py', 'core.py', 'decorator.py', 'ephemeral.py', 'errors.py', 'exits.py', 'fence.py',
@@ -28,7 +29,7 @@ foreach file : [
   'registration.py', 'request.py', 'results.py', 'session.py', 'streams.py', 'tasks.py',
   'threads.py', 'tree.py', 'values.py', 'waiting.py', 'writes.py', 'written.py',
 ]
-  import('fs').copyfile(file, install: true, install_dir: python_dir)
+  python_package += import('fs').copyfile(file, install: true, install_dir: python_dir)
 endforeach
 subdir('aio')
 subdir('recipes')

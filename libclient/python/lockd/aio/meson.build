@@ -2,5 +2,5 @@ foreach file : [
   '__init__.py', 'cell.py', 'held.py', 'jobs.py', 'leftover.py', 'locks.py', 'loop.py', 'mirror.py',
   'recipes.py', 'registration.py', 'streams.py',
 ]
-  import('fs').copyfile(file, install: true, install_dir: python_dir / 'aio')
+  python_package += import('fs').copyfile(file, install: true, install_dir: python_dir / 'aio')
 endforeach
