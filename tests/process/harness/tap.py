@@ -96,17 +96,21 @@ def main():
     sys.exit(1 if failed else 0)
 
 
-def wait_for(what, condition, seconds=10.0, every=0.02):
-    """Polls `condition()` until it returns a true value, and returns that."""
+def wait_for(what, condition, seconds=10.0, every=None):
+    """Polls `condition()` until it returns a true value, and returns that.
+
+    Unless `every` gives the pause between polls, it grows with the wait.  Most conditions cost a
+    TLS handshake or a process, and tests that wait should leave the processors to others."""
     seconds *= PATIENCE
-    deadline = time.monotonic() + seconds
+    start = time.monotonic()
     while True:
         value = condition()
         if value:
             return value
-        if time.monotonic() >= deadline:
+        waited = time.monotonic() - start
+        if waited >= seconds:
             raise AssertionError(f"waited {seconds:g} s for {what}")
-        time.sleep(every)
+        time.sleep(min(max(0.02, waited / 4), 0.25) if every is None else every)
 
 
 class Threads:
