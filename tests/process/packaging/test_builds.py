@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Builds with other options, and with other versions of libraries."""
 
+import atexit
+import functools
 import os
 import pathlib
 import re
@@ -50,34 +52,39 @@ def _():
         assert "os_uring_none.c.o" in sources and "os_uring.c.o" not in sources
 
 
+@functools.cache
+def build_with_options():
+    """One build for two cases.  It is in the tree, so that ccache sees the same paths each time."""
+    folder = pathlib.Path(tempfile.mkdtemp(prefix="build-options-", dir=ROOT))
+    atexit.register(shutil.rmtree, folder)
+    done = configure(folder, "-Dzookeeper=false", "-Ddefault_library=both", "--buildtype=plain")
+    assert done.returncode == 0, done.stdout
+    done = run("ninja", "-j2", "-C", folder / "build", "lockd/lockd", "libclient/liblockd.a",
+               timeout=550)
+    assert done.returncode == 0, done.stdout.decode()
+    return folder / "build"
+
+
 @case("a daemon without ZooKeeper's protocol lacks its code, and refuses the port", seconds=600)
 def _():
+    lockd = build_with_options() / "lockd/lockd"
+    symbols = run("nm", "-j", lockd).stdout.decode().split()
+    assert "machine_znode" in symbols  # It must be able to apply its cell's log.
+    assert not {"zookeeper_request", "zk_on_change", "loop_on_packet"} & set(symbols)
     with tempfile.TemporaryDirectory(prefix="lockd-test-") as name:
-        folder = pathlib.Path(name)
-        done = configure(folder, "-Dzookeeper=false", "--buildtype=plain")
-        assert done.returncode == 0, done.stdout
-        done = run("ninja", "-j2", "-C", folder / "build", "lockd/lockd", timeout=550)
-        assert done.returncode == 0, done.stdout.decode()
-        symbols = run("nm", "-j", folder / "build/lockd/lockd").stdout.decode().split()
-        assert "machine_znode" in symbols  # It must be able to apply its cell's log.
-        assert not {"zookeeper_request", "zk_on_change", "loop_on_packet"} & set(symbols)
-        done = run(folder / "build/lockd/lockd", "--dev", "--data-dir", folder / "data",
-                   "--zookeeper", "127.0.0.1:0")
+        done = run(lockd, "--dev", "--data-dir", f"{name}/data", "--zookeeper", "127.0.0.1:0")
         assert done.returncode == 64 and b"built without" in done.stderr, done
 
 
-@case("a program can contain liblockd, without a clash of names", seconds=300)
+@case("a program can contain liblockd, without a clash of names", seconds=600)
 def _():
+    library = build_with_options() / "libclient/liblockd.a"
     with tempfile.TemporaryDirectory(prefix="lockd-test-") as name, Cell(count=1) as cell:
         folder = pathlib.Path(name)
-        done = configure(folder, "-Ddefault_library=both")
-        assert done.returncode == 0, done.stdout
-        done = run("ninja", "-C", folder / "build", "libclient/liblockd.a", timeout=250)
-        assert done.returncode == 0, done.stdout.decode()
         # The library has a function of this name as well.
         (folder / "own.c").write_text("int call_new(void);\nint call_new(void) { return 1; }\n")
         done = run(os.environ.get("CC", "cc"), f"-I{ROOT}/libclient", folder / "own.c",
-                   ROOT / "docs/examples/elect.c", folder / "build/libclient/liblockd.a",
+                   ROOT / "docs/examples/elect.c", library,
                    "-ljansson", "-lssl", "-lcrypto", "-pthread", "-o", folder / "elect")
         assert done.returncode == 0, done.stderr.decode()
         cell.start()
