@@ -1,5 +1,5 @@
 # What the hot paths cost, one by one: tools/dev/bench-check.sh counts their instructions.
-# By hand they print times: ninja tests/bench/bench_peer, and run it.
+# Without valgrind, they print times.
 benches = {
   'json': [wire_lib],
   'lease': [lease_lib],
@@ -11,7 +11,7 @@ benches = {
 foreach name, libraries : benches
   executable('bench_' + name, 'bench_' + name + '.c', 'bench.c',
              include_directories: root,
-             link_with: libraries, dependencies: jansson, build_by_default: false)
+             link_with: libraries, dependencies: jansson)
 endforeach
 
 # For timeline.py, which preloads it.

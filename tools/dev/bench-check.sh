@@ -6,7 +6,7 @@
 #
 #     tools/dev/bench-check.sh [--update] [--dir DIR]
 #
-# The benchmarks are tests/bench/bench_*.c, built in DIR (build-bench/) with optimisation;
+# The benchmarks are tests/bench/bench_*.c, built in DIR (build/) with gcc and the default options;
 # valgrind runs them and counts.  --update writes what it has counted to
 # tests/bench/baseline, for a commit that says why.  Where the instructions of a benchmark
 # are spent: callgrind_annotate DIR/counts/NAME.
@@ -24,7 +24,7 @@ readonly BASELINE=tests/bench/baseline MORE_PERCENT=5
 readonly ANY_PROCESSOR=glibc.cpu.hwcaps=-AVX2,-AVX_Fast_Unaligned_Load,-ERMS,-SSSE3
 
 update=false
-dir=$root/build-bench
+dir=$root/build
 
 usage() {
     sed -n '4,13s/^# \{0,1\}//p' "${BASH_SOURCE[0]}"
@@ -54,8 +54,13 @@ counts=$dir/counts
 build() {
     need_packages "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}" || return 1
     if [ ! -f "$dir/build.ninja" ]; then
-        env -u CFLAGS -u CPPFLAGS -u LDFLAGS CC=gcc \
-            meson setup "$dir" --buildtype=release -Dtests=enabled || return 1
+        env -u CFLAGS -u CPPFLAGS -u LDFLAGS -u CC meson setup "$dir" -Dtests=enabled || return 1
+    fi
+    if grep -q '"command": "[^-]*clang' "$dir/compile_commands.json" || ! jq -e 'from_entries |
+        .optimization == "2" and .b_sanitize == "none" and .c_args == [] and (.b_lto | not)
+        ' "$dir/meson-info/intro-buildoptions.json" >/dev/null; then
+        echo "the baseline is for gcc and the default options, but $dir has others; use --dir"
+        return 1
     fi
     ninja -C "$dir" "${programs[@]}"
 }
