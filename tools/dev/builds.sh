@@ -10,8 +10,11 @@ build() {
     local -a again=()
     shift
     [ ! -f "$folder/build.ninja" ] || again=(--reconfigure)
-    meson setup "${again[@]}" "$folder" -Dtests=enabled "$@" &&
-        ninja -C "$folder" all meson-test-prereq # Since meson 1.7, `all` lacks what only tests use.
+    meson setup "${again[@]}" "$folder" -Dtests=enabled "$@" || return
+    # Since meson 1.7, `all` lacks what only tests use.
+    ninja -C "$folder" all meson-test-prereq || return
+    # Tests can't write bytecode there, so each of their programs would compile the package again.
+    /usr/bin/python3 -m compileall -q "$folder/libclient/python/lockd"
 }
 
 # -g1 is debug information for stack traces only.
@@ -19,12 +22,14 @@ build_strict() {
     build "$1" --werror -Dc_args=-g1
 }
 
-# With sanitizers, gcc misjudges the two warnings that are off.  UBSan only traps, because the data
-# for its messages would double the time in which a program starts.  ASan reports the trap as "ILL".
+# With sanitizers, gcc misjudges the two warnings that are off.  UBSan only traps, because its
+# library and the data for its messages slow the start of every program.  ASan reports the trap as
+# "ILL".
 export ASAN_OPTIONS=handle_sigill=1
 build_sanitized() {
-    build "$1" --werror -Db_sanitize=address,undefined -Doptimization=1 \
-        "-Dc_args=-g1 -Wno-format-truncation -Wno-nonnull -fsanitize-undefined-trap-on-error"
+    local trap=-fsanitize-undefined-trap-on-error
+    build "$1" --werror -Db_sanitize=address,undefined -Doptimization=1 -Dc_link_args=$trap \
+        "-Dc_args=-g1 -Wno-format-truncation -Wno-nonnull $trap"
 }
 
 # build_measured DIR SOURCE builds what tests/bench/pairs.py needs, optimized like the Debian
