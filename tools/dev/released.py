@@ -30,19 +30,19 @@ WHOLE = "the program as a whole"  # Stands for a case if a program crashes betwe
 CASE = re.compile(r"^(not )?ok \d+ - (.*?)( # SKIP .*)?$", re.MULTILINE)
 
 
-def read_list(kind):
+def read_list(kind: str, path: pathlib.Path = LIST) -> list[list[str]]:
     """The lines of one kind, as lists of their fields."""
-    lines = LIST.read_text(encoding="utf-8").splitlines()
+    lines = path.read_text(encoding="utf-8").splitlines()
     return [line.split(" | ")[1:] for line in lines if line.startswith(f"{kind} | ")]
 
 
-def reword(source, target):
+def reword(source: pathlib.Path, target: pathlib.Path, path: pathlib.Path = LIST) -> list[str]:
     """Copies the release's tests and documentation, with today's wording; returns what is wrong
     with the list."""
     shutil.rmtree(target, ignore_errors=True)
     shutil.copytree(source, target)
     wrong = []
-    for name, old, new in read_list("wording"):
+    for name, old, new in read_list("wording", path):
         text = (target / name).read_text(encoding="utf-8")
         if old not in text:
             wrong.append(f"{name}: doesn't contain the listed text: {old}")

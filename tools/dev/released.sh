@@ -5,6 +5,7 @@
 #
 #     tools/dev/released.sh [--measured] [RELEASE]
 #     tools/dev/released.sh --tests [RELEASE [PROGRAM]...]
+#     tools/dev/released.sh --python RELEASE [--all] [PROGRAM]...
 #
 # The first form builds lockd and lockctl from a commit or tag of this repository, by default the
 # first release, and prints the build's folder.  Sources and build stay in
@@ -13,22 +14,24 @@
 #
 # The second form runs the release's process tests, or only some programs such as test_lock,
 # against today's build (LOCKD_BUILD, or build/); see tools/dev/released.py.  That takes about
-# 15 minutes.
+# 15 minutes.  The third does the same with the tests of the release's Python package; see
+# tools/dev/released_python.py.
 #
 # The exit status is 77 if the repository lacks the release; the last line says how to get it.
 set -uo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
-tests=false measured=false
+runner="" measured=false
 case ${1:-} in
---tests) tests=true && shift ;;
+--tests) runner=released.py && shift ;;
+--python) runner=released_python.py && shift ;;
 --measured) measured=true && shift ;;
 esac
 release=${1:-c09988a}
 old=$root/build-released/$release
 
 case $release in
--h | --help) sed -n '4,19s/^# \{0,1\}//p' "${BASH_SOURCE[0]}" && exit 0 ;;
+-h | --help) sed -n '4,21s/^# \{0,1\}//p' "${BASH_SOURCE[0]}" && exit 0 ;;
 -* | */*) echo "released.sh: $release is no release; see --help" >&2 && exit 64 ;;
 esac
 
@@ -47,11 +50,11 @@ if [ ! -f "$old/source/meson.build" ]; then
         mv "$old/new" "$old/source" || exit 1
 fi
 
-if $tests; then
+if [ -n "$runner" ]; then
     exec 9>&-
     # shellcheck source=tools/dev/built.sh
     . "$root/tools/dev/built.sh"
-    exec python3 "$root/tools/dev/released.py" "$old/source" "$build" "${@:2}"
+    exec /usr/bin/python3 -B "$root/tools/dev/$runner" "$old/source" "$build" "${@:2}"
 fi
 
 if $measured; then
