@@ -8,9 +8,13 @@ compiler's options.  .clang-tidy selects the checks of clang-tidy.
 The file analyse_known lists false positives.  Every other finding is printed, followed by the
 line that would excuse it there.  A line of that file that matches nothing is a finding, too.
 The exit status is 0 if there are no findings.
+
+A source is analysed again only if it, a header, the options or the tool have changed; see
+gate/cache.py.
 """
 
 import concurrent.futures
+import functools
 import json
 import os
 import pathlib
@@ -19,10 +23,14 @@ import shlex
 import subprocess
 import sys
 
+sys.dont_write_bytecode = True
+
+from gate import cache
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 KNOWN = pathlib.Path(__file__).with_name("analyse_known")
 FOLDERS = ("paxos", "lease", "libclient", "lockd", "tools")
-SECONDS = 300  # Timeout for one source.
+SECONDS = 1200  # Timeout for one source.  tools/test.sh --all gives other checks priority.
 
 # "file:line:column: warning: text [name]"; gcc names the function on an earlier line.
 FINDING = re.compile(r"^(?P<file>[^:\s]+):\d+:\d+: (?:warning|error|performance|portability|style): "
@@ -75,17 +83,37 @@ def findings(output, within):
             yield path, match["name"], function, line
 
 
+of_tool = functools.cache(cache.of_program)
+
+
+def inputs(tool, path, words, command, folder):
+    """Whole files instead of the preprocessed source, because comments can suppress findings."""
+    compiler = shlex.split(command)
+    compiler = compiler[compiler[0].endswith("ccache"):compiler.index("-MD")]
+    rule = cache.output_of(*compiler, "-M", os.path.relpath(path, folder), cwd=folder)
+    files = [os.path.join(folder, name) for name in shlex.split(rule.replace("\\\n", " "))[1:]]
+    files += [file for parent in path.parents if (file := parent / ".clang-tidy").exists()]
+    program = compiler[0] if tool == "gcc" else tool
+    return [*words, *compiler, *of_tool(program), *map(cache.of_file, files)]
+
+
 def run(tool, build, path, command, folder):
+    """The findings in one source, and whether they are cached."""
     words, within = TOOLS[tool](build, path, command, folder)
-    try:
+
+    def analyse():
         done = subprocess.run(words, cwd=within, capture_output=True, text=True, check=False,
                               timeout=SECONDS, env=os.environ | {"LC_ALL": "C.UTF-8"})
+        return cache.Result(done.returncode, done.stdout + done.stderr)
+
+    try:
+        result = cache.once(lambda: inputs(tool, path, words, command, folder), analyse)
     except subprocess.TimeoutExpired:
-        return [(str(path), "timeout", "", f"{path}: {tool} took more than {SECONDS} s")]
-    found = list(findings(done.stdout + done.stderr, within))
-    if done.returncode != 0 and not found:
-        found = [(str(path), "failed", "", f"{path}: {tool} failed: {done.stderr[-500:]}")]
-    return found
+        return [(str(path), "timeout", "", f"{path}: {tool} took more than {SECONDS} s")], False
+    found = list(findings(result.output, within))
+    if result.status != 0 and not found:
+        found = [(str(path), "failed", "", f"{path}: {tool} failed: {result.output[-500:]}")]
+    return found, result.cached
 
 
 def known(tool):
@@ -103,7 +131,7 @@ def main():
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
         jobs = [pool.submit(run, tool, build, path, *how) for path, how in files.items()]
         for job in jobs:
-            for path, name, function, line in job.result():
+            for path, name, function, line in job.result()[0]:
                 key = (path, function, name) if function else (path, name)
                 met.add(key)
                 if key not in expected and line not in shown:
@@ -112,7 +140,11 @@ def main():
     for key in sorted(expected - met):
         print(f"{KNOWN.name}: {tool} no longer says this: {' '.join(key)}")
         shown.add(key)
-    print(f"{tool}: {len(files)} sources, {len(shown)} findings, {len(met & expected)} known")
+    cached = sum(job.result()[1] for job in jobs)
+    print(f"{tool}: {len(files)} sources, {cached} of them cached, {len(shown)} findings, "
+          f"{len(met & expected)} known")
+    if cached == len(files) and not shown:
+        print(cache.MARK)
     return 1 if shown or not files else 0
 
 

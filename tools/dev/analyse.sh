@@ -52,6 +52,13 @@ peers() {
     GO111MODULE=off GOPATH=/usr/share/gocode go vet tests/peers/*.go
 }
 
+# lint PATTERN COMMAND...: the result is cached until a matching file or a package changes.
+lint() {
+    local -a files
+    mapfile -t files < <(git ls-files "$1")
+    tools/dev/gate/cache.py --reads "${files[@]}" /var/lib/dpkg/status -- "${@:2}"
+}
+
 scripts() {
     local -a python shell typed
     mapfile -t python < <(git -C "$root" ls-files '*.py' | grep -vxFf "$root/tools/dev/analyse_older")
@@ -59,15 +66,14 @@ scripts() {
         grep -vxFf "$root/tools/dev/analyse_older")
     mapfile -t typed < <(git -C "$root" ls-files 'libclient/python/*.py' 'tools/conformance/*.py' \
         'docs/reference/man/man3/*.py' 'tools/lockctl/*.py' 'tools/dev/check_manual.py' \
-        'tools/dev/site_hooks.py')
+        'tools/dev/site_hooks.py' 'tools/dev/gate/*.py' 'tools/dev/released_python.py')
     cd "$root" || return 1
     # E402: tests add the path of the harness before they import it.
-    [ "${#python[@]}" -eq 0 ] ||
-        flake8 --max-line-length 100 --extend-ignore E402 "${python[@]}" || return 1
+    lint '*.py' flake8 --max-line-length 100 --extend-ignore E402 "${python[@]}" || return 1
     # For the oldest Python that can run them.  They may import scripts that have no types.
-    mypy --strict --python-version 3.9 --follow-imports silent --cache-dir /dev/null \
+    lint '*.py*' mypy --strict --python-version 3.9 --follow-imports silent --cache-dir /dev/null \
         "${typed[@]}" || return 1
-    [ "${#shell[@]}" -eq 0 ] || shellcheck -x "${shell[@]}" || return 1
+    lint '*sh' shellcheck -x "${shell[@]}" || return 1
     peers && check_thread_tests || return 1
     echo "scripts: ${#python[@]} in Python and ${#shell[@]} in shell, 0 findings"
 }

@@ -90,7 +90,7 @@ step_lint() {
 }
 
 step_unit() {
-    (cd "$out/source/go" && go test ./...)
+    (cd "$out/source/go" && go test -count=1 ./...) # Go would cache the result.
     maven test
     (cd "$out/source/node" && npm test --silent)
     echo "clients: the unit tests pass"

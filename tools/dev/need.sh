@@ -4,6 +4,9 @@
 # shellcheck disable=SC2034 # The scripts that source this read the arrays.
 # need.sh -- installs the Debian packages that the scripts of tools/ need; they source it.
 
+# LOCKD_NO_CACHE turns off the cache of tools/dev/gate/cache.py, and the compiler's too.
+[ -z "${LOCKD_NO_CACHE:-}" ] || export CCACHE_DISABLE=1
+
 # Packages for a build, further ones for building and running the tests, and for Debian packages.
 # Without those in the last line of the first, a build leaves out the Python package.
 BUILD_PACKAGES=(gcc libc6-dev meson ninja-build pkg-config python3
