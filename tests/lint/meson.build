@@ -16,6 +16,10 @@ test('manual', python,
 # The generator of the library's manual pages.
 test('man3', python, args: ['-B', files('test_man3.py')], suite: 'lint')
 
+# The scripts that run all other tests.
+test('gate', find_program('/usr/bin/python3', 'python3'), args: ['-B', files('test_gate.py')],
+     suite: 'lint', timeout: 120)
+
 # If this fails: cp build/tools/openrpc.json docs/
 if is_variable('openrpc_json')
   test('openrpc-is-current', find_program('diff'),
