@@ -102,6 +102,7 @@ nav:
       - internals/groups.md
       - internals/transactions.md
       - internals/testing.md
+      - internals/ci.md
       - internals/simulator.md
       - internals/models.md
       - internals/checks.md
