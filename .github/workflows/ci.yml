@@ -20,7 +20,7 @@ jobs:
       options: --privileged --init
     steps:
       # Without git, the checkout would be an archive.
-      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates ccache git
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # Tests build earlier releases from the history.
