@@ -150,7 +150,8 @@ def test_each_order_is_shipped_once_whatever_fails(temporary: TemporaryCell, sho
         paused = packers()
         temporary.kill_master()
         for number in PAUSED:  # The workers may not notice it in time, so the tokens must help.
-            temporary.expire_session(f"orders/{number}", wait=False)
+            with contextlib.suppress(lockd.NotFound):  # The lease may have expired by itself.
+                temporary.expire_session(f"orders/{number}", wait=False)
         shop.delay(PAUSED[0])
         list(pool.map(shop.insist, (1, 0, 1), PAUSED))
         for pid in paused:
