@@ -41,31 +41,27 @@ paused_clock_lib = shared_module('paused_clock', 'shims/paused_clock.c', name_pr
 python = find_program('/usr/bin/python3', 'python3')
 process_runner = files('run.py')
 # The longest come first.  Each case has a limit of its own, so the programs have none.
-# The suite `slow` is left to `tools/test.sh --all`.
+# The suite `slow` is left to `tools/test.sh --part sanitized`, which runs all of them.
 slow_process_tests = [
-  'daemon', 'upgrade', 'group', 'group_lost', 'job', 'released', 'trees', 'packages',
-  'lockbench', 'conformance', 'broken_clients', 'builds', 'scenarios', 'crash', 'liblockd', 'hostile_watch',
-  'operator', 'tls_drills', 'access_drills', 'hold', 'recovery', 'looking', 'twophase_links', 'hostile',
-  'lockctl_acl', 'grants', 'fencing', 'disk', 'archives', 'install', 'read_levels', 'limits', 'handover',
-  'slips', 'overload', 'pause', 'notify', 'top', 'old_copy', 'listings', 'backup_levels',
-  'backups', 'setup_drills', 'lockctl_users', 'lockcheck', 'monitoring', 'released_twophase', 'diagnoses',
-  'read_replicas', 'publish', 'mixed_group', 'forward', 'forward_identity', 'forward_random',
-  'group_backup',
-  'forwarded_clients', 'steward',
-  'group_health',
-  'group_moves', 'console', 'console_group',
+  'daemon', 'upgrade', 'group', 'group_lost', 'job', 'released', 'trees', 'packages', 'lockbench',
+  'conformance', 'broken_clients', 'builds', 'scenarios', 'crash', 'liblockd', 'hostile_watch',
+  'operator', 'tls_drills', 'access_drills', 'hold', 'recovery', 'looking', 'twophase_links',
+  'hostile', 'lockctl_acl', 'grants', 'fencing', 'disk', 'archives', 'install', 'read_levels',
+  'limits', 'handover', 'slips', 'overload', 'pause', 'notify', 'top', 'old_copy', 'listings',
+  'backup_levels', 'backups', 'setup_drills', 'lockctl_users', 'lockcheck', 'monitoring',
+  'released_twophase', 'diagnoses', 'read_replicas', 'publish', 'mixed_group', 'forward',
+  'forward_identity', 'forward_random', 'group_backup', 'forwarded_clients', 'steward',
+  'group_health', 'group_moves', 'console', 'console_group', 'zookeeper_cell', 'one_address',
+  'twophase', 'files', 'acl_copies', 'cache', 'audit', 'znode_commands', 'openrpc', 'access',
+  'sync', 'ending', 'operators', 'ephemeral_library', 'group_reach', 'console_access', 'setup',
 ]
 process_tests = slow_process_tests + [
-  'acl_copies', 'simple_client', 'scripted_cell', 'console_access',
-  'znode_metrics', 'znode_limits', 'znode_audit', 'znode_recovery', 'znode_console', 'znode_commands',
-  'zookeeper_words',
-  'zookeeper', 'zookeeper_cell', 'zookeeper_port',
-  'files', 'sync', 'implicit', 'guides', 'one_address',
-  'ending', 'rollout', 'signals', 'ephemeral_library', 'odd_libraries',
-  'lock', 'identity', 'founding', 'sessions', 'cache', 'tls', 'lockctl', 'twophase', 'audit', 'access',
-  'protocol', 'elect', 'txn', 'group_reach', 'failover_features', 'watch', 'client_page', 'cert',
-  'config', 'descriptors', 'endpoints', 'fencing_sql', 'foreign_clients', 'host_names', 'http',
-  'setup', 'lockdump', 'log', 'loops', 'operators', 'overview', 'page', 'superuser', 'openrpc',
+  'lock', 'tls', 'protocol', 'zookeeper_port', 'founding', 'sessions', 'zookeeper', 'lockctl',
+  'identity', 'znode_limits', 'simple_client', 'scripted_cell', 'znode_metrics', 'znode_audit',
+  'znode_recovery', 'znode_console', 'zookeeper_words', 'implicit', 'guides', 'rollout', 'signals',
+  'odd_libraries', 'elect', 'txn', 'failover_features', 'watch', 'client_page', 'cert', 'config',
+  'descriptors', 'endpoints', 'fencing_sql', 'foreign_clients', 'host_names', 'http', 'lockdump',
+  'log', 'loops', 'overview', 'page', 'superuser',
 ]
 process_needs = [
   lockctl_completion, lockctl_page,

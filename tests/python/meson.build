@@ -14,7 +14,7 @@ python_fork_tests = [
 # Left to `tools/test.sh --all`.
 python_slow_tests = [
   'chaos', 'conformance', 'exit', 'green', 'group', 'loss', 'manual', 'mirror', 'native',
-  'properties', 'recipes', 'shop', 'testing', 'workers', 'group_trouble',
+  'properties', 'recipes', 'shop', 'testing', 'workers', 'group_trouble', 'lock_all', 'types',
 ]
 
 python_with_pytest = import('python').find_installation(modules: ['cffi', 'pytest'],

@@ -12,4 +12,4 @@ paxos_chance = executable('paxos_chance',
   'paxos_chance.c', 'paxos_cluster.c', 'paxos_state.c', 'transcript.c',
   include_directories: root, link_with: paxos_lib)
 test('paxos-chance', paxos_chance, args: ['1', '150'],
-  suite: 'transcripts', protocol: 'tap', timeout: 120)
+  suite: ['transcripts', 'slow'], protocol: 'tap', timeout: 120)

@@ -8,6 +8,12 @@ draw_samples_exe = executable('draw_samples', 'lockd/http/draw_samples.c',
 # One program for each source.  tests/unit/X tests the folder X of the tree.  They aren't
 # optimised: with sanitizers, that would take four times as long to compile.
 engine_libs = [client_engine_lib, wire_lib]
+# Left to `tools/test.sh --part sanitized`, which runs all of them.
+slow_unit_tests = [
+  'lease/lock_model', 'lease/quota', 'lease/txn_model', 'lockd/core/access', 'lockd/core/backlog',
+  'lockd/core/cache_bounds', 'lockd/core/cache_model', 'lockd/core/level',
+  'lockd/core/watch_fanout', 'lockd/core/watch_model', 'tools/application_long', 'tools/check_txn',
+]
 foreach unit : [
   ['paxos', paxos_lib,
    ['ballot', 'codec', 'containers', 'heap_walk', 'memory', 'nearest', 'retired']],
@@ -67,11 +73,13 @@ foreach unit : [
 ]
   foreach name : unit[2]
     forks = unit[0] == 'libclient/driver' and name in ['fork', 'fork_gate', 'group']
+    suites = ['unit'] + (forks ? ['forks'] : [])
+    suites += (unit[0] / name) in slow_unit_tests ? ['slow'] : []
     test(unit[0] / name,
          executable('test_' + (unit[0] / name).underscorify(), unit[0] / 'test_' + name + '.c',
                     include_directories: root, link_with: unit[1], dependencies: cmocka,
                     override_options: 'optimization=0'),
-         suite: forks ? ['unit', 'forks'] : 'unit', env: test_env, protocol: 'tap', timeout: 120)
+         suite: suites, env: test_env, protocol: 'tap', timeout: 120)
   endforeach
 endforeach
 

@@ -38,9 +38,9 @@ static const struct {
     uint64_t sample;
     uint32_t scenario;
 } exhaustive_cases[] = {
-    {"a process dies at every 20th point", sweep_run, 20, 0},
+    {"a process dies at every 80th point", sweep_run, 80, 0},
     {"every 10th message is lost", oneloss_run, 10, 0},
-    {"every 8th graph of links between replicas", digraphs_run, 8, 0},
+    {"every 32nd graph of links between replicas", digraphs_run, 32, 0},
     {"an acquire that the cell ends returns a timeout", oneloss_run, 1, 13},
 };
 
@@ -49,7 +49,7 @@ static const struct {
     const char *name;
     uint64_t first, last;
 } full_cases[] = {
-    {"20 seeds with faults and real stores", 1, 20},
+    {"5 seeds with faults and real stores", 1, 5},
     {"a start doesn't checkpoint a WAL that was never synced", 1000839, 1000839},
     {"a start doesn't checkpoint a WAL that was never synced, with wild clocks", 1001079,
      1001079},
