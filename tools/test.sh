@@ -62,13 +62,12 @@ run_parts() {
     done
 }
 
-# Tests of real processes mostly wait, so they run side by side.  The other two parts don't depend
-# on time, and get the processors that those tests leave idle.
+# `system` and `compat` mostly wait, so they run side by side; `sanitized` alone keeps the processors
+# busy.  The other two parts don't depend on time, and get what these three leave idle.
 run_all() {
-    run_parts sanitized &
-    run_parts system &
-    run_parts compat &
     (renice -n 10 -p $BASHPID >/dev/null; run_parts static sim) &
+    (run_parts system & run_parts compat; wait)
+    run_parts sanitized
     wait
 }
 

@@ -8,7 +8,7 @@
 # RELEASE is a code name: trixie for Debian 13, or sid for the newest libraries.  The script makes
 # a minimal system of that release, installs its newest gcc, and runs the README's two commands
 # there.  With --short, it only builds without optimization and runs a few tests that depend on
-# libraries, which takes about three minutes.  Warnings are errors.
+# libraries.  Warnings are errors.
 #
 # The system and its build stay in build-debian/RELEASE/.  With LOCKD_NO_CACHE, both are made again.
 # Exit status 77: this needs root, and a kernel that allows namespaces.
@@ -17,9 +17,6 @@ set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 # shellcheck source=tools/dev/need.sh
 . "$root/tools/dev/need.sh"
-
-# libmicrohttpd, OpenSSL, Python and SQLite, in that order.
-readonly SHORT_TESTS=(process-http process-cert python-files scrub)
 
 # -------------------------------------------------------- within the system
 
@@ -41,8 +38,10 @@ configure() {
 
 step_short() {
     configure -Doptimization=0 -Ddebug=false
-    meson test -C build --print-errorlogs --timeout-multiplier 20 "${SHORT_TESTS[@]}"
-    echo "${#SHORT_TESTS[@]} test programs pass"
+    meson test -C build --print-errorlogs --timeout-multiplier 20 python-files scrub
+    # Meson would first build what other process tests need, such as the simulator.
+    meson test -C build --print-errorlogs --no-rebuild process-http process-cert
+    echo "the tests with Python, SQLite, libmicrohttpd and OpenSSL pass"
 }
 
 step_readme() {

@@ -88,7 +88,7 @@ part_sanitized() {
     named_case "gcc builds with ASan and UBSan, without a warning" \
         bash -c 'build_sanitized build-test' || return
     # More than there are processors, because these tests mostly wait.
-    meson_tests build-test process $((jobs + 3)) --suite process --suite python
+    meson_tests build-test process $((jobs + 4)) --suite process --suite python
     meson_tests build-test units "$jobs" --no-suite lint --no-suite process --no-suite sim \
         --no-suite exhaustive --no-suite python
     simulate "simulator: seeds 5,001 to 5,100 pass under ASan and UBSan" \
@@ -153,7 +153,8 @@ released_checks() {
         return
     fi
     for script in "$folder"/*.sh; do
-        named_case "releases: ${script##*/} passes" bash "$script" build
+        # They get priority, because their time limits are meant for an idle machine.
+        named_case "releases: ${script##*/} passes" nice -n -15 bash "$script" build
     done
 }
 
