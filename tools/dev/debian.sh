@@ -100,8 +100,7 @@ if [ ! -d "$dir/system" ]; then
     echo "Making a minimal Debian $1"
     rm -rf "$dir"
     mkdir -p "$dir"
-    mmdebstrap --quiet --variant=apt --include=mount --dpkgopt=force-unsafe-io "$1" "$dir/new"
-    mv "$dir/new" "$dir/system"
+    make_debian "$1" "$dir/system" --include=mount --dpkgopt=force-unsafe-io
 fi
 unshare --mount "${BASH_SOURCE[0]}" --enter install "$dir"
 unshare --mount --net "${BASH_SOURCE[0]}" --enter "$tests" "$dir"

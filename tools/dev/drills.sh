@@ -45,8 +45,7 @@ if [ ! -d "$image" ]; then
     echo "Making the machines' image"
     rm -rf "$root/build-drills"
     mkdir "$root/build-drills"
-    mmdebstrap --quiet --variant=apt --include="$include" bookworm "$image.new"
-    mv "$image.new" "$image"
+    make_debian bookworm "$image" --include="$include"
 fi
 
 export PYTHONPATH=$root/tests/process PYTHONDONTWRITEBYTECODE=1

@@ -122,3 +122,13 @@ need_source() {
         'Created-By: Packages' 'Origin: Debian' | sort -u >"$folder/sources.list"
     (cd "$folder" && "${get[@]}" update && "${get[@]}" source --download-only "$package")
 }
+
+# make_debian RELEASE DIR [OPTION]...: makes a minimal system with mmdebstrap.  Its apt checks the
+# age of a mirror's index as this machine's apt does.
+make_debian() {
+    local -a inherited
+    mapfile -t inherited < <(apt-config dump Acquire::Check-Valid-Until Acquire::Check-Date)
+    rm -rf "$2.new"
+    mmdebstrap --quiet --variant=apt "${inherited[@]/#/--aptopt=}" "${@:3}" "$1" "$2.new" &&
+        mv "$2.new" "$2"
+}
