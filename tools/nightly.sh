@@ -14,7 +14,7 @@
 # DIR (build-nightly/) has the builds, the record and the output of each stage's last slice.  What
 # fails is written to DIR/failures/, with the commit and the command that repeats it.  It counts
 # until you remove that file, and until then a round on the same commit leaves that stage out.  The
-# exit status is 0 if there is no such file.
+# exit status is 0 if there is no such file, and the script wasn't stopped.
 #
 # The script may be stopped at any time; it then loses only the current slice.  So does a change to
 # the tree.  The stages hostile, slow-parts and speed measure, so nothing else should run meanwhile.
@@ -70,9 +70,15 @@ mkdir -p "$failures" && touch "$totals" || exit 1
 name_tree() {
     local head changes
     head=$(git rev-parse --short=12 HEAD) || return
-    changes=$(git diff --binary HEAD
+    changes=$(git diff-index --patch --binary HEAD --
         git ls-files -z --others --exclude-standard --exclude="/${dir#"$root"/}/" | xargs -0r cksum)
     echo "$head${changes:++$(cksum <<<"$changes" | cut -d ' ' -f 1)}"
+}
+
+# Differs even after a change that was undone.
+state_of_tree() {
+    name_tree
+    git ls-files -z | xargs -0 stat -c %y 2>&1 | cksum
 }
 
 slices_passed() {
@@ -175,7 +181,7 @@ run_next_slice() {
     : >"$log"
     run_stage "$stage" || verdict=failed
     ! $stopped || return
-    if [ "$(name_tree)" != "$commit" ]; then
+    if [ "$(state_of_tree)" != "$tree" ]; then
         echo "nightly.sh: the tree has changed, so this slice doesn't count; start again" >&2
         exit 1
     fi
@@ -194,10 +200,11 @@ fi
 
 exec 9>"$dir/lock"
 flock -n 9 || fail_usage "another run is using $dir"
+tree=$(state_of_tree)
 needs_stages || exit 1
 stopped=false child='' slice=''
 export UBSAN_OPTIONS=halt_on_error=1:print_stacktrace=1
-trap 'stopped=true; [ -z "$child" ] || kill "$child" 2>/dev/null' INT TERM
+trap 'stopped=true; [ -z "$child" ] || kill "$child" 2>/dev/null' HUP INT TERM
 
 for stage in "${named[@]}"; do
     $stopped || run_next_slice "$stage"
@@ -207,4 +214,4 @@ while [ ${#named[@]} -eq 0 ] && [ $SECONDS -lt $((10#$minutes * 60)) ] && ! $sto
     stage=$(next_stage $round) && [ -n "$stage" ]; do
     run_next_slice "$stage"
 done
-print_totals
+print_totals && ! $stopped

@@ -2,6 +2,7 @@
 """The scripts that run the tests never hide a failure: neither the cache, nor tools/test.sh, nor
 the nightly's record.  They run in a small tree of their own, with made-up checks."""
 
+import json
 import os
 import pathlib
 import re
@@ -138,11 +139,12 @@ class Cache(Tree):
         self.write("tools/dev/analyse_known", "")
         self.write("lockd/a.c", '#include "a.h"\n')
         self.write("lockd/a.h", "")
-        self.write("build/compile_commands.json",
-                   f'[{{"directory": "{self.tree}/build", "file": "../lockd/a.c", '
-                   '"command": "cc -MD -o a.o -c ../lockd/a.c"}]')
         command = ["python3", "tools/dev/analyse.py", "clang-tidy", "build"]
-        self.assert_runs_once(*command)
+        for last in ("-DB", "-DC"):
+            self.write("build/compile_commands.json", json.dumps([
+                {"directory": f"{self.tree}/build", "file": "../lockd/a.c",
+                 "command": f"cc {option} -MD -c ../lockd/a.c"} for option in ("-DA", last)]))
+            self.assert_runs_once(*command)
         for name in ("lockd/a.h", ".clang-tidy"):
             self.write(name, "/* NOLINT */\n")
             self.assert_runs_once(*command)
@@ -192,6 +194,16 @@ class Parts(Tree):
         self.define(compat='named_case first true; echo "$unset"')
         self.assertIn("not ok - the part compat", self.call("tools/test.sh", "--all", status=1))
 
+    def test_meson_that_dies_between_two_tests_fails(self):
+        self.write("build/meson-logs/passed", json.dumps(
+            {"name": "first", "result": "OK", "stdout": "ok - a", "duration": 1}))
+        self.write("bin/meson", "#!/bin/sh\ncd build/meson-logs\n"
+                                "cp passed log-wrapper.py.json; exit $STATUS")
+        self.define(sim="PATH=$root/bin:$PATH meson_tests build log 1")
+        for status, result in ((0, "2 passed, 0 failed\n"), (137, "2 passed, 1 failed\n")):
+            self.assertIn(result, self.call("tools/test.sh", "--part", "sim", STATUS=str(status),
+                                            status=bool(status)))
+
     def test_most_expensive_case_is_first(self):
         self.define(sim=r"""printf '7.5\t9\tsim\tless\n40\t1\tsim\tmost\n' >>"$results/costs" """)
         self.assertRegex(self.call("tools/test.sh", "--all"),
@@ -227,7 +239,7 @@ class Nightly(Tree):
     def night(self, *words, **options):
         """The slices that run.  A variable that is named after a stage replaces its command."""
         (self.home / "ran").write_text("")
-        self.output = self.call("tools/nightly.sh", *words, **options)
+        self.output = self.call("env", "--default-signal", "tools/nightly.sh", *words, **options)
         return " ".join((self.home / "ran").read_text().split())
 
     def test_round_continues_on_its_commit_and_starts_again_on_another(self):
@@ -253,14 +265,20 @@ class Nightly(Tree):
         self.assertEqual(self.night(), "two.1 two.2")
 
     def test_stopped_slice_runs_again(self):
-        stop = "kill $(cut -d ' ' -f 4 /proc/$PPID/stat); sleep 60"
-        self.assertEqual(self.night(two=stop), "one.0 two.0")
+        self.night("one")
+        for name in ("TERM", "HUP"):
+            stop = f"kill -{name} $(cut -d ' ' -f 4 /proc/$PPID/stat); sleep 60"
+            self.assertEqual(self.night(two=stop, status=1), "two.0")
         self.assertEqual(self.night(), "two.0 three.0 two.1")
 
     def test_slice_during_which_the_tree_changes_doesnt_count(self):
-        self.assertEqual(self.night(one="echo >>.gitignore", status=1), "one.0")
-        self.call("git", "checkout", ".gitignore")
+        undone = "sleep 0.1; echo >>.gitignore; git checkout .gitignore"
+        self.assertEqual(self.night(one=undone, status=1), "one.0")
         self.assertEqual(self.night("one"), "one.0")
+        self.call("git", "config", "diff.external", "true")
+        self.write(".gitignore", "/build-*/\n")
+        self.night("--print")
+        self.assertIn("0 of 3 stages", self.output)
 
 
 class ReleasedPython(Tree):
@@ -281,6 +299,7 @@ class ReleasedPython(Tree):
                          ["test_one"])
         self.assertEqual(self.unchanged(old.replace("LIMIT = 1", "LIMIT = 2")), [])
         self.assertEqual(self.unchanged(f"{old}@fixture(autouse=True)\ndef patch(): pass"), [])
+        self.assertEqual(self.unchanged(f"{old}LIMIT = 0"), [])
         self.assertEqual(self.unchanged(old, conftest="X = 2"), [])
         manual = f"from harness import manual\n{old}"
         self.assertEqual(self.unchanged(manual, old=manual), [])

@@ -39,12 +39,12 @@ FUNCTION = re.compile(r"In function ‘(?P<function>\w+)’")
 
 
 def sources(build):
-    """Path -> (the command that compiles it, the folder in which to run that)."""
+    """Path -> (the commands that compile it, the folder in which to run them)."""
     found = {}
     for entry in json.loads((build / "compile_commands.json").read_text(encoding="utf-8")):
         path = pathlib.Path(os.path.normpath(pathlib.Path(entry["directory"]) / entry["file"]))
         if path.is_relative_to(ROOT) and path.relative_to(ROOT).parts[0] in FOLDERS:
-            found.setdefault(path, (entry["command"], entry["directory"]))
+            found.setdefault(path, ([], entry["directory"]))[0].append(entry["command"])
     return found
 
 
@@ -86,20 +86,23 @@ def findings(output, within):
 of_tool = functools.cache(cache.of_program)
 
 
-def inputs(tool, path, words, command, folder):
-    """Whole files instead of the preprocessed source, because comments can suppress findings."""
-    compiler = shlex.split(command)
-    compiler = compiler[compiler[0].endswith("ccache"):compiler.index("-MD")]
-    rule = cache.output_of(*compiler, "-M", os.path.relpath(path, folder), cwd=folder)
-    files = [os.path.join(folder, name) for name in shlex.split(rule.replace("\\\n", " "))[1:]]
-    files += [file for parent in path.parents if (file := parent / ".clang-tidy").exists()]
-    program = compiler[0] if tool == "gcc" else tool
-    return [*words, *compiler, *of_tool(program), *map(cache.of_file, files)]
+def inputs(tool, path, words, commands, folder):
+    """Whole files instead of the preprocessed source, because comments can suppress findings.
+    clang-tidy analyses a source once for each of its commands."""
+    yield from words
+    yield from (cache.of_file(file) for parent in path.parents
+                if (file := parent / ".clang-tidy").exists())
+    for command in map(shlex.split, commands):
+        compiler = command[command[0].endswith("ccache"):command.index("-MD")]
+        rule = cache.output_of(*compiler, "-M", os.path.relpath(path, folder), cwd=folder)
+        yield from [*compiler, *of_tool(compiler[0] if tool == "gcc" else tool)]
+        for name in shlex.split(rule.replace("\\\n", " "))[1:]:
+            yield cache.of_file(os.path.join(folder, name))
 
 
-def run(tool, build, path, command, folder):
+def run(tool, build, path, commands, folder):
     """The findings in one source, and whether they are cached."""
-    words, within = TOOLS[tool](build, path, command, folder)
+    words, within = TOOLS[tool](build, path, commands[0], folder)
 
     def analyse():
         done = subprocess.run(words, cwd=within, capture_output=True, text=True, check=False,
@@ -107,7 +110,7 @@ def run(tool, build, path, command, folder):
         return cache.Result(done.returncode, done.stdout + done.stderr)
 
     try:
-        result = cache.once(lambda: inputs(tool, path, words, command, folder), analyse)
+        result = cache.once(lambda: inputs(tool, path, words, commands, folder), analyse)
     except subprocess.TimeoutExpired:
         return [(str(path), "timeout", "", f"{path}: {tool} took more than {SECONDS} s")], False
     found = list(findings(result.output, within))

@@ -52,7 +52,8 @@ peers() {
     GO111MODULE=off GOPATH=/usr/share/gocode go vet tests/peers/*.go
 }
 
-# lint PATTERN COMMAND...: the result is cached until a matching file or a package changes.
+# lint PATTERN COMMAND...: the result is cached until a matching file or a package changes.  So
+# the command must read no configuration file.
 lint() {
     local -a files
     mapfile -t files < <(git ls-files "$1")
@@ -69,11 +70,12 @@ scripts() {
         'tools/dev/site_hooks.py' 'tools/dev/gate/*.py' 'tools/dev/released_python.py')
     cd "$root" || return 1
     # E402: tests add the path of the harness before they import it.
-    lint '*.py' flake8 --max-line-length 100 --extend-ignore E402 "${python[@]}" || return 1
+    lint '*.py' flake8 --isolated --max-line-length 100 --extend-ignore E402 "${python[@]}" ||
+        return 1
     # For the oldest Python that can run them.  They may import scripts that have no types.
     lint '*.py*' mypy --strict --python-version 3.9 --follow-imports silent --cache-dir /dev/null \
-        "${typed[@]}" || return 1
-    lint '*sh' shellcheck -x "${shell[@]}" || return 1
+        --config-file= "${typed[@]}" || return 1
+    lint '*sh' shellcheck --norc -x "${shell[@]}" || return 1
     peers && check_thread_tests || return 1
     echo "scripts: ${#python[@]} in Python and ${#shell[@]} in shell, 0 findings"
 }

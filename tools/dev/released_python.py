@@ -16,6 +16,7 @@ in tests/released/differences-RELEASE, and a line there that is no longer true i
 from __future__ import annotations
 
 import ast
+import collections
 import concurrent.futures
 import os
 import pathlib
@@ -51,10 +52,22 @@ def definitions(path: pathlib.Path) -> tuple[dict[str, str], set[str]]:
     return tests, others
 
 
+def count_bindings(path: pathlib.Path) -> collections.Counter[str]:
+    """How often the top level of a file assigns or defines each name."""
+    names: collections.Counter[str] = collections.Counter()
+    for node in ast.parse(path.read_bytes()).body if path.exists() else ():
+        names.update([node.name] if hasattr(node, "name") else [
+            each.id for each in ast.walk(node)
+            if isinstance(each, ast.Name) and isinstance(each.ctx, ast.Store)])
+    return names
+
+
 def has_same_helpers(old: pathlib.Path, today: pathlib.Path) -> bool:
-    """Today's file may have more, unless they apply to tests that don't name them."""
+    """Today's file may have more, unless they replace others or apply to all tests."""
     before, now = definitions(old)[1], definitions(today)[1]
-    return before <= now and not any(map(APPLIES_TO_ALL.search, now - before))
+    bound = count_bindings(old)
+    return (before <= now and not any(map(APPLIES_TO_ALL.search, now - before)) and
+            not set(count_bindings(today) - bound) & set(bound))
 
 
 def unchanged_tests(old: pathlib.Path, today: pathlib.Path, program: str) -> set[str]:

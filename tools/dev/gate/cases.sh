@@ -58,17 +58,18 @@ cached_case() {
 
 # Runs meson's tests of a folder, `parallel` at a time.  Each of their cases counts.
 meson_tests() {
-    local folder=$1 logbase=$2 parallel=$3 own=$results/$2
+    local folder=$1 logbase=$2 parallel=$3 own=$results/$2 status=0
     local log=$folder/meson-logs/$logbase-wrapper.py.json # Meson adds the wrapper's name.
     shift 3
     rm -f "$log"
     # The shell has made this background job ignore two signals, which tests need.
     env --default-signal=INT,QUIT meson test -C "$folder" --no-rebuild --print-errorlogs \
         --num-processes "$parallel" --timeout-multiplier 20 --logbase "$logbase" \
-        --wrapper "'$root/tools/dev/gate/wrapper.py'" "$@" </dev/null
+        --wrapper "'$root/tools/dev/gate/wrapper.py'" "$@" </dev/null || status=$?
     /usr/bin/python3 "$root/tools/dev/meson_cases.py" "$log" "$part" "$own.costs" \
-        >"$own.tap" 2>"$own.why" && [ -s "$own.tap" ] ||
-        echo "not ok - meson test of $folder ($*) ran no test" >"$own.tap"
+        >"$own.tap" 2>"$own.why" && [ -s "$own.tap" ] || status=1
+    [ "$status" -eq 0 ] || grep -aq '^not ok ' "$own.tap" ||
+        echo "not ok - meson test of $folder ($*) didn't run all its tests" >>"$own.tap"
     cat "$own.tap" >>"$results/cases.tap"
     cat "$own.costs" >>"$results/costs"
 }

@@ -81,7 +81,8 @@ part_static() {
 # ---------------------------------------------------------------- sanitized
 
 needs_sanitized() {
-    need_packages "${TEST_PACKAGES[@]}" && need_programs prometheus "$root/build-prometheus"
+    need_packages "${TEST_PACKAGES[@]}" "${PACKAGE_PACKAGES[@]}" "${DRILL_PACKAGES[@]}" &&
+        need_programs prometheus "$root/build-prometheus"
 }
 
 part_sanitized() {
@@ -146,8 +147,8 @@ native_clients() {
 
 # Programs and data that are kept outside the tree, so that no commit adapts them to its change.
 released_checks() {
-    local script folder=${LOCKD_RELEASED_CHECKS:-}
-    if [ -z "$folder" ]; then
+    local script folder=${LOCKD_RELEASED_CHECKS:-../shared/released}
+    if [ -z "${LOCKD_RELEASED_CHECKS:-}" ] && [ ! -d "$folder" ]; then
         named_case "releases: programs and data from outside the tree" \
             bash -c 'echo "LOCKD_RELEASED_CHECKS names no folder"; exit 77'
         return
