@@ -1,6 +1,12 @@
 # Every case of every program is a TAP line, so that what was counted is what ran.
 test_env = environment({'CMOCKA_MESSAGE_OUTPUT': 'TAP'})
 
+# cmocka 2 deprecates macros whose replacements Debian 12 lacks.
+if cmocka.version().version_compare('>=2')
+  cmocka = declare_dependency(dependencies: cmocka,
+                              compile_args: '-DCMOCKA_DISABLE_DEPRECATION_WARNINGS')
+endif
+
 foreach folder : ['lint', 'unit', 'fuzz', 'transcripts', 'sim', 'bench', 'clients', 'process',
                   'python']
   subdir(folder)
