@@ -62,7 +62,7 @@ static int start(void **state)
     return 0;
 }
 
-static int stop(void **state)
+static int finish(void **state)
 {
     (void)state;
     drive_free(drive);
@@ -183,7 +183,7 @@ static void damage_is_on_the_disk_and_in_the_cache(void **state)
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, start, stop)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, start, finish)
     const struct CMUnitTest tests[] = {
         TEST(a_cut_keeps_what_was_synced),
         TEST(a_cut_may_keep_all),

@@ -86,7 +86,7 @@ static int start(void **state)
     return writer == NULL ? -1 : 0;
 }
 
-static int stop(void **state)
+static int finish(void **state)
 {
     (void)state;
     writer_stop(writer);
@@ -487,7 +487,7 @@ static int register_vfs(void **state)
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, start, stop)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, start, finish)
     const struct CMUnitTest tests[] = {
         TEST(batches_become_durable_in_groups),
         TEST(a_written_set_is_reported),
