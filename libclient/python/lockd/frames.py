@@ -26,6 +26,7 @@ _ENTER = {"__enter__", "__aenter__"}
 # Code that may be a part of a context manager: a generator, or a wrapper with *arguments.
 _BETWEEN = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR | inspect.CO_VARARGS
 _WITH = ("SETUP_WITH", "BEFORE_WITH", "BEFORE_ASYNC_WITH")
+_WITH_BY_CALL = ["LOAD_SPECIAL", "CALL"]  # Since Python 3.14.
 _AWAIT = ("GET_AWAITABLE", "LOAD_CONST", "EXTENDED_ARG", "SEND", "YIELD_FROM", "YIELD_VALUE",
           "RESUME", "JUMP_BACKWARD_NO_INTERRUPT", "CLEANUP_THROW", "END_SEND")
 
@@ -66,7 +67,7 @@ def _is_in_body(code: CodeType, entry: int, offset: int) -> bool:
     bytecode = dis.Bytecode(code)
     steps = [each for each in bytecode if each.opname not in _AWAIT]
     before = [each.opname for each in steps if each.offset <= entry]
-    if not before or before[-1] not in _WITH:
+    if not before or (before[-1] not in _WITH and before[-2:] != _WITH_BY_CALL):
         return False
     table: Any = getattr(bytecode, "exception_entries", None)
     if table is None:  # Before Python 3.11.
