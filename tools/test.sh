@@ -62,8 +62,8 @@ run_parts() {
     done
 }
 
-# `system` and `compat` mostly wait, so they run side by side; `sanitized` alone keeps the processors
-# busy.  The other two parts don't depend on time, and get what these three leave idle.
+# `system` and `compat` mostly wait, so they run side by side.  `sanitized` alone keeps the
+# processors busy.  The other two parts don't depend on time, and get what these three leave idle.
 run_all() {
     (renice -n 10 -p $BASHPID >/dev/null; run_parts static sim) &
     (run_parts system & run_parts compat; wait)

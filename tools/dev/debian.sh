@@ -74,13 +74,17 @@ enter() {
     exec env -i -C /lockd HOME=/root LANG=C.UTF-8 PATH=/usr/local/bin:/usr/sbin:/usr/bin \
         ${ccache:+CCACHE_DIR=/ccache} ${LOCKD_NO_CACHE:+LOCKD_NO_CACHE=1} \
         ${http_proxy:+"http_proxy=$http_proxy"} \
-        tools/dev/debian.sh --step "$step"
+        DEBIAN_SH_CALL=step tools/dev/debian.sh "$step"
 }
+
+# The script calls itself.  These aren't options, because they would harm the machine's own system.
+case ${DEBIAN_SH_CALL:-} in
+enter) enter "$1" "$2" ;;
+step) umount --lazy /mnt; "step_$1"; exit ;;
+esac
 
 tests=readme
 case ${1:-} in
---enter) enter "$2" "$3" ;;
---step) umount --lazy /mnt; "step_$2"; exit ;;
 --short) tests=short && shift ;;
 -h | --help) sed -n '4,14s/^# \{0,1\}//p' "${BASH_SOURCE[0]}" && exit 0 ;;
 esac
@@ -102,5 +106,6 @@ if [ ! -d "$dir/system" ]; then
     mkdir -p "$dir"
     make_debian "$1" "$dir/system" --include=mount --dpkgopt=force-unsafe-io
 fi
-unshare --mount "${BASH_SOURCE[0]}" --enter install "$dir"
-unshare --mount --net "${BASH_SOURCE[0]}" --enter "$tests" "$dir"
+export DEBIAN_SH_CALL=enter
+unshare --mount "${BASH_SOURCE[0]}" install "$dir"
+unshare --mount --net "${BASH_SOURCE[0]}" "$tests" "$dir"
