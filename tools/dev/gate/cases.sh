@@ -30,7 +30,8 @@ named_case() {
     local name=$1 log status line details elapsed user system mark='' TIMEFORMAT='%0R %0U %0S'
     shift
     log="$results/$(tr -c 'a-zA-Z0-9\n' '-' <<<"$name").log"
-    { time timeout --kill-after=10 $HANGS "$@" >"$log" 2>&1 </dev/null; } 2>"$log.time"
+    # In a subshell, or the time would include the parts that end meanwhile.
+    (time timeout --kill-after=10 $HANGS "$@" >"$log" 2>&1 </dev/null) 2>"$log.time"
     status=$?
     read -r elapsed user system < <(tail -n 1 "$log.time")
     printf '%d\t%d\t%s\t%s\n' $((user + system)) "$elapsed" "$part" "$name" >>"$results/costs"
