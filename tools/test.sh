@@ -43,7 +43,7 @@ case $#:$* in
 1:-h | 1:--help) sed -n '4,21s/^# \{0,1\}//p' tools/test.sh && exit 0 ;;
 *:--part*)
     chosen=${2:-${1#--part=}} parts=("$chosen")
-    printf -- '--part%s\n' "${PARTS[@]/#/ }" "${PARTS[@]/#/=}" | grep -qxFe "$*" ||
+    grep -qxFe "$*" < <(printf -- '--part%s\n' "${PARTS[@]/#/ }" "${PARTS[@]/#/=}") ||
         fail_usage "--part needs one of these: ${PARTS[*]}"
     ;;
 *) fail_usage "unknown argument $*" ;;
