@@ -6,7 +6,7 @@
 #     tools/nightly.sh [--minutes M] [--jobs N] [--dir DIR] [STAGE]...
 #     tools/nightly.sh [--dir DIR] --print
 #
-# A round runs all stages on one commit, without any cache, and takes most of a day on two
+# A round runs all stages on one commit, without any cache, and takes many hours on two
 # processors.  A stage consists of one or more slices.  The script records which have passed on
 # which commit, and continues with the rest; --print shows that record.  It begins no slice after M
 # minutes.  With stages, it runs the next slice of each.  No seed is run twice.

@@ -13,7 +13,7 @@ build() {
     meson setup "${again[@]}" "$folder" -Dtests=enabled "$@" || return
     # Since meson 1.7, `all` lacks what only tests use.
     ninja -C "$folder" all meson-test-prereq || return
-    # Tests can't write bytecode there, so each of their programs would compile the package again.
+    # Tests don't write bytecode, so without this each of their programs would compile the package.
     /usr/bin/python3 -m compileall -q "$folder/libclient/python/lockd"
 }
 
