@@ -6,11 +6,15 @@
  * connections share, and lines are parsed in place.  Only an unfinished line is copied to a
  * buffer of the connection's own, and the next read appends to that.
  */
-#include "lockd/clients/conn/internal.h"
+#include "lockd/clients/conn/forward.h"
+
+#include "paxos/base/min_max.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+enum { LONG_LINE = 4096, BLANK_MS = 100 }; /* See show_progress(). */
 
 bool conn_has_share(const struct conn *c)
 {
@@ -210,6 +214,20 @@ void conn_buffer_rest(struct conn *c, uint64_t now_ms, const char *rest, size_t 
     }
 }
 
+/* On a slow link, a client's probes wait behind its long line, so it would take the replica for
+ * dead.  A blank shows that the line is arriving.  JSON ignores it before the next message. */
+static void show_progress(struct conn *c, uint64_t now_ms)
+{
+    if (c->in_size < LONG_LINE || now_ms - max_of(c->line_ms, c->blank_ms) < BLANK_MS) {
+        return;
+    }
+    const bool leads_to_replica = conn_is_link(c) || (c->forward != NULL && c->forward->via != 0);
+    if (!leads_to_replica && !c->zookeeper && conn_unsent(c) == 0) {
+        c->blank_ms = now_ms;
+        conn_append(c, " ", 1);
+    }
+}
+
 void conn_handle_input(struct conn *c, uint64_t now_ms, const char *data, size_t size)
 {
     if (data[0] == TLS_FIRST_BYTE && c->tls == NULL && !conn_is_link(c) && !c->zookeeper) {
@@ -235,6 +253,7 @@ void conn_handle_input(struct conn *c, uint64_t now_ms, const char *data, size_t
         conn_defer(c);
     } else {
         c->in_scanned = c->in_size;
+        show_progress(c, now_ms);
     }
 }
 

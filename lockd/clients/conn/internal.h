@@ -132,6 +132,7 @@ struct conn {
     uint64_t active_interval; /* The last one in which conns_active_clients() counted it. */
     /* When the unfinished line, or the handshake, began; 0: there is none. */
     uint64_t line_ms;
+    uint64_t blank_ms;        /* When a blank last showed the progress of a long line. */
     uint64_t end_ms;          /* LINGERING: when it is closed. */
 };
 
