@@ -204,6 +204,24 @@ static const char *several_top_names_text(enum operation op)
            "root";
 }
 
+/* NULL: the method needs no right to a node. */
+static const char *missing_right_text(enum operation op)
+{
+    if (op == OP_NODE_GET || op == OP_NODE_STAT || op == OP_NODE_LIST || op == OP_NODE_GET_ACL ||
+        op == OP_WATCH_ADD || op == OP_LOCK_LIST || op == OP_LOCK_CHECK) {
+        return "not allowed without the right to read the name";
+    }
+    if (op == OP_NODE_PUT || op == OP_NODE_CREATE || op == OP_NODE_DELETE ||
+        op == OP_LOCK_ACQUIRE) {
+        return "not allowed without the right to write the name";
+    }
+    if (op == OP_NODE_TXN || op == OP_NODE_OPEN) {
+        return "not allowed without the right to read the name, or for a change to write it";
+    }
+    return op == OP_NODE_SET_ACL ? "not allowed without the right to change the access lists"
+                                 : NULL;
+}
+
 static void put_refused(struct gateway *g, const struct service_reply *in,
                         struct wire_reply *out)
 {
@@ -222,6 +240,8 @@ static void put_refused(struct gateway *g, const struct service_reply *in,
         out->message = gateway_text(several_top_names_text(in->op));
     } else if (in->directions != NULL) {
         gateway_put_detour(g, in, out);
+    } else if (in->rc == LEASE_DENIED && missing_right_text(in->op) != NULL) {
+        out->message = gateway_text(missing_right_text(in->op));
     } else if (needs_message(in->rc)) {
         out->message = gateway_text(lease_rc_text(in->rc));
     }
@@ -427,11 +447,15 @@ static bool has_position(const struct service_reply *in)
              in->op != OP_CELL_OVERVIEW));
 }
 
+#define NAME_RULE                                                                              \
+    "a full name looks like /ls/local/a/b, and has no control character and no component "     \
+    "that is empty, . or .."
+
 /* Repeats the name, because the request may have several. */
 static void put_bad_name(struct gateway *g, struct bytes name, struct wire_reply *out)
 {
     if (name.size < GATEWAY_NAME_MAX) {
-        snprintf(g->message, sizeof g->message, "the name \"%.*s\" is not valid",
+        snprintf(g->message, sizeof g->message, "the name \"%.*s\" is not valid: " NAME_RULE,
                  (int)name.size, (const char *)name.data);
     } else {
         snprintf(g->message, sizeof g->message,
@@ -484,6 +508,8 @@ void gateway_reply(struct gateway *g, const struct service_reply *in, const char
             gateway_put_exceeded(g, in->exceeded, reply);
         } else if (in->refused_path.data != NULL) {
             put_bad_name(g, in->refused_path, reply);
+        } else {
+            reply->message = gateway_text("the name is not valid: " NAME_RULE);
         }
         break;
     case SERVICE_TOO_LARGE:
