@@ -28,8 +28,9 @@ invalid_lib = static_library('invalid', 'shared/invalid.c', include_directories:
 
 # The client as a pure machine.  The simulator links it, too.
 client_engine_sources = files(
-  'engine/acks.c', 'engine/address.c', 'engine/answer.c', 'engine/cache.c', 'engine/cache_table.c',
-  'engine/call.c', 'engine/deletion.c', 'engine/election.c', 'engine/endpoints.c',
+  'engine/acks.c', 'engine/address.c', 'engine/answer.c', 'engine/bulk.c', 'engine/cache.c',
+  'engine/cache_table.c', 'engine/call.c', 'engine/deletion.c', 'engine/election.c',
+  'engine/endpoints.c',
   'engine/engine.c', 'engine/event.c', 'engine/handle.c', 'engine/health.c', 'engine/input.c',
   'engine/forwarding.c', 'engine/link.c', 'engine/nearby.c', 'engine/silence.c',
   'engine/lock.c', 'engine/log.c', 'engine/observer.c', 'engine/raw.c', 'engine/reply.c',
@@ -78,7 +79,7 @@ client_driver_lib = static_library('client_driver',
   'driver/blocking.c', 'driver/calls.c', 'driver/calls_txn.c', 'driver/channel.c',
   'driver/client.c', 'driver/connection.c', 'driver/driver.c', 'driver/events.c',
   'driver/fork_gate.c', 'driver/fork_stamp.c', 'driver/handles.c', 'driver/health.c',
-  'driver/names.c', 'driver/options.c', 'driver/reads.c',
+  'driver/hosts.c', 'driver/names.c', 'driver/options.c', 'driver/reads.c',
   include_directories: root, link_with: [clock_lib, resolve_lib, tls_lib],
   dependencies: threads, pic: true, gnu_symbol_visibility: 'hidden')
 

@@ -39,12 +39,14 @@ void channel_close(struct engine_channel *c)
 {
     connection_close(&c->connection);
     connection_close(&c->spare);
+    hosts_free(&c->hosts, resolve_close);
 }
 
 void channel_abandon(struct engine_channel *c)
 {
     connection_abandon(&c->connection);
     connection_abandon(&c->spare);
+    hosts_free(&c->hosts, resolve_abandon);
 }
 
 void channel_free_tls(struct engine_channel *c)
@@ -102,7 +104,7 @@ static void begin_link(struct engine_channel *c, struct engine *e,
         c->spare = CONNECTION_CLOSED(c->connection.epoll);
         c->spare_address[0] = 0;
     } else {
-        connection_begin(&c->connection, request->address);
+        connection_begin(&c->connection, &c->hosts, request->address);
     }
     report(c, e, CONNECTION_OPENING);
 }
@@ -190,7 +192,7 @@ static void update_spare(struct engine_channel *c, const char *address)
         c->spare_ms = ENGINE_NEVER;
     } else if (now_ms >= c->spare_ms && c->spare.state == CONNECTION_NONE) {
         c->spare_ms = now_ms + SPARE_RETRY_MS;
-        connection_begin(&c->spare, c->spare_address);
+        connection_begin(&c->spare, &c->hosts, c->spare_address);
     } else if (now_ms >= c->spare_ms && c->spare.state == CONNECTION_OPEN) {
         c->spare_ms = now_ms + SPARE_LINE_MS;
         (void)connection_send(&c->spare, "\n", 1); /* The next read reports an error. */

@@ -30,6 +30,7 @@ struct engine_channel {
     uint64_t link;                 /* The engine's link that `connection` is for; 0: none. */
     struct connection connection;
     struct connection spare;
+    struct hosts hosts;
     /* Where the spare connection should lead; "" if no spare is wanted. */
     char spare_address[ENGINE_ADDRESS_MAX];
     /* When channel_apply() opens the spare connection, or sends an empty line on it;

@@ -67,19 +67,11 @@ static void close_socket(struct connection *c)
     }
 }
 
-static struct resolve *take_lookup(struct connection *c)
+static void stop_awaiting_lookup(struct connection *c)
 {
-    struct resolve *lookup = c->lookup;
-    c->lookup = NULL;
-    return lookup;
-}
-
-static void free_addresses(struct connection *c)
-{
-    struct addrinfo *list = c->addresses;
-    c->addresses = c->next_address = NULL;
-    if (list != NULL) {
-        freeaddrinfo(list);
+    if (c->awaits_lookup) {
+        unwatch(c, resolve_fd(c->target->lookup));
+        c->awaits_lookup = false;
     }
 }
 
@@ -100,11 +92,11 @@ static void end_tls(struct connection *c)
 void connection_close(struct connection *c)
 {
     close_socket(c);
-    if (c->lookup != NULL) {
-        unwatch(c, resolve_fd(c->lookup));
-        resolve_close(take_lookup(c));
+    if (c->target != NULL) {
+        stop_awaiting_lookup(c);
+        host_leave(c->target, c->has_received);
+        c->target = NULL;
     }
-    free_addresses(c);
     if (c->tls != NULL) {
         end_tls(c);
     }
@@ -114,8 +106,8 @@ void connection_close(struct connection *c)
 void connection_abandon(struct connection *c)
 {
     close_descriptor(c);
-    resolve_abandon(take_lookup(c));
-    free_addresses(c);
+    c->target = NULL;
+    c->awaits_lookup = false;
 }
 
 void connection_free_tls(struct connection *c)
@@ -190,9 +182,9 @@ static void try_local(struct connection *c, const char *path)
 static void try_next(struct connection *c)
 {
     close_socket(c);
-    while (c->next_address != NULL) {
-        const struct addrinfo *a = c->next_address;
-        c->next_address = a->ai_next;
+    while (c->addresses_left > 0) {
+        const struct addrinfo *a = host_next_address(c->target);
+        c->addresses_left--;
         if (try_address(c, a->ai_addr, a->ai_addrlen)) {
             return;
         }
@@ -200,19 +192,20 @@ static void try_next(struct connection *c)
     connection_close(c);
 }
 
-static void use_addresses(struct connection *c, struct addrinfo *list)
+/* `why` is the reason if the target has no addresses. */
+static void use_addresses(struct connection *c, const char *why)
 {
-    c->addresses = c->next_address = list;
+    c->addresses_left = host_addresses_count(c->target);
+    snprintf(c->why, sizeof c->why, "%s", c->addresses_left == 0 ? why : "");
     /* If the name service doesn't answer, the fault is on the client's side.  If the name doesn't
      * exist, the replica's container may be gone. */
-    c->unroutable = list != NULL || strcmp(c->why, gai_strerror(EAI_AGAIN)) == 0;
+    c->unroutable = c->addresses_left > 0 || resolve_is_temporary(why);
     try_next(c);
 }
 
-void connection_begin(struct connection *c, const char *address)
+void connection_begin(struct connection *c, struct hosts *hosts, const char *address)
 {
-    char why[RESOLVE_ERROR_MAX];
-    struct addrinfo *list = NULL;
+    char why[RESOLVE_ERROR_MAX] = "";
     assert(c->state == CONNECTION_NONE && strlen(address) < sizeof c->address);
     if (strcmp(c->address, address) != 0) {
         connection_free_tls(c);
@@ -220,7 +213,8 @@ void connection_begin(struct connection *c, const char *address)
     }
     c->state = CONNECTION_OPENING;
     c->why[0] = c->host[0] = 0;
-    c->refused = c->unroutable = false;
+    c->refused = c->unroutable = c->has_received = false;
+    c->addresses_left = 0;
     c->fault = TLS_FAULT_NONE;
     if (strncmp(address, ENGINE_LOCAL, sizeof ENGINE_LOCAL - 1) == 0) {
         try_local(c, address + sizeof ENGINE_LOCAL - 1);
@@ -228,28 +222,29 @@ void connection_begin(struct connection *c, const char *address)
     }
     (void)host_port_copy_host(host_port_split(address, strlen(address)), c->host,
                               sizeof c->host);
-    if (resolve_begin(address, &c->lookup, &list, why)) {
-        snprintf(c->why, sizeof c->why, "%s", list == NULL ? why : "");
-        use_addresses(c, list);
-    } else if (!connection_watch(c->epoll, resolve_fd(c->lookup), /* write= */ false)) {
+    c->target = hosts_enter(hosts, address);
+    if (c->target == NULL) {
+        fail(c, "out of memory");
+    } else if (host_look_up(c->target, why)) {
+        use_addresses(c, why);
+    } else if (connection_watch(c->epoll, resolve_fd(c->target->lookup), /* write= */ false)) {
+        c->awaits_lookup = true;
+    } else {
         fail(c, strerror(errno));
     }
 }
 
 bool connection_owns(const struct connection *c, int fd)
 {
-    return fd == c->socket || (c->lookup != NULL && fd == resolve_fd(c->lookup));
+    return fd == c->socket || (c->awaits_lookup && fd == resolve_fd(c->target->lookup));
 }
 
 static void end_lookup(struct connection *c)
 {
     char why[RESOLVE_ERROR_MAX];
-    struct addrinfo *list = NULL;
-    struct resolve *lookup = take_lookup(c);
-    unwatch(c, resolve_fd(lookup));
-    resolve_end(lookup, &list, why);
-    snprintf(c->why, sizeof c->why, "%s", list == NULL ? why : "");
-    use_addresses(c, list);
+    stop_awaiting_lookup(c);
+    host_end_lookup(c->target, why);
+    use_addresses(c, why);
 }
 
 static void watch_writing(struct connection *c, bool write)
@@ -330,6 +325,7 @@ static void continue_tls(struct connection *c)
                  : strerror(errno));
         return;
     }
+    c->has_received = true;
     /* This yields no content yet, because a replica never sends before the client does. */
     (void)decrypt_input(c, ciphertext, (size_t)got, content);
     (void)flush_tls(c);
@@ -359,7 +355,7 @@ static void end_connect(struct connection *c, struct connection_tls *tls)
 
 void connection_continue(struct connection *c, struct connection_tls *tls)
 {
-    if (c->lookup != NULL) {
+    if (c->awaits_lookup) {
         end_lookup(c);
     } else if (c->state == CONNECTION_HANDSHAKING) {
         continue_tls(c);
@@ -398,6 +394,7 @@ ssize_t connection_receive(struct connection *c, char *ret_input, bool *ret_full
     char ciphertext[CIPHERTEXT_MAX];
     if (c->tls == NULL) {
         const ssize_t size = recv(c->socket, ret_input, CONNECTION_INPUT, 0);
+        c->has_received |= size > 0;
         *ret_full = size == CONNECTION_INPUT;
         return size;
     }

@@ -13,8 +13,8 @@
 #ifndef LIBCLIENT_DRIVER_CONNECTION_H
 #define LIBCLIENT_DRIVER_CONNECTION_H
 
+#include "libclient/driver/hosts.h"
 #include "libclient/engine/engine.h"
-#include "libclient/shared/address/resolve.h"
 #include "libclient/shared/tls/credential.h"
 #include "libclient/shared/tls/tls.h"
 
@@ -46,9 +46,10 @@ struct connection {
     enum connection_state state;
     int socket;                    /* -1: none. */
     bool watch_write;              /* The socket is registered for EPOLLOUT. */
-    struct resolve *lookup;        /* NULL: no name is being resolved. */
-    struct addrinfo *addresses;    /* All addresses of the host. */
-    struct addrinfo *next_address; /* The first that was not tried yet. */
+    struct host *target;           /* Borrowed; NULL if closed, and for a local socket. */
+    bool awaits_lookup;            /* The descriptor of the target's lookup is registered. */
+    uint32_t addresses_left;       /* Of the target, that this attempt hasn't tried yet. */
+    bool has_received;             /* The replica has sent bytes. */
     struct tls_stream *tls;        /* NULL on a plain connection, and before the handshake. */
     char address[ENGINE_ADDRESS_MAX];
     char host[ENGINE_ADDRESS_MAX]; /* The replica's host; "" for a local socket. */
@@ -69,7 +70,7 @@ bool connection_watch(int epoll, int fd, bool write);
 
 /* Begins to connect to `address`, which comes from an engine's request.  The connection must be
  * in the state NONE, and is in that state again if the attempt fails at once. */
-void connection_begin(struct connection *c, const char *address);
+void connection_begin(struct connection *c, struct hosts *hosts, const char *address);
 bool connection_owns(const struct connection *c, int fd);
 
 /* Continues a connection that is OPENING or HANDSHAKING.  Call it when one of the connection's
@@ -103,8 +104,7 @@ void connection_close(struct connection *c);
  * abandoned. */
 void connection_free_tls(struct connection *c);
 
-/* In a forked child: closes the child's descriptors, and frees everything except the TLS
- * state. */
+/* In a forked child: closes the child's socket, and keeps the TLS state. */
 void connection_abandon(struct connection *c);
 
 void connection_tls_free(struct connection_tls *tls);

@@ -7,6 +7,7 @@
 #include "libclient/shared/address/host_port.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -160,6 +161,17 @@ bool resolve_begin(const char *address, struct resolve **ret_lookup, struct addr
 int resolve_fd(const struct resolve *lookup)
 {
     return lookup->fd;
+}
+
+bool resolve_is_ready(const struct resolve *lookup)
+{
+    struct pollfd ready = {.fd = lookup->fd, .events = POLLIN};
+    return poll(&ready, 1, /* timeout= */ 0) > 0;
+}
+
+bool resolve_is_temporary(const char *why)
+{
+    return strcmp(why, gai_strerror(EAI_AGAIN)) == 0;
 }
 
 void resolve_end(struct resolve *lookup, struct addrinfo **ret_list,

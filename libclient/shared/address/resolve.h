@@ -29,6 +29,10 @@ bool resolve_begin(const char *address, struct resolve **ret_lookup, struct addr
 
 /* Readable once resolve_end() has a result. */
 int resolve_fd(const struct resolve *lookup);
+bool resolve_is_ready(const struct resolve *lookup);
+
+/* Whether the reason of a failed lookup is that the name service hasn't answered. */
+bool resolve_is_temporary(const char *why);
 
 /* Returns the result like resolve_begin(), and frees the lookup. */
 void resolve_end(struct resolve *lookup, struct addrinfo **ret_list,
