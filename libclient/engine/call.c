@@ -98,6 +98,13 @@ static bool has_sent_enough(const struct engine *e, uint64_t now_ms)
            (e->commands_due >= ENGINE_OVERLOAD_COMMANDS && now_ms < e->overloaded_until_ms);
 }
 
+/* After a pause of the process, a call may come before the timer that puts its session in jeopardy.
+ * The queue is woken when the session is renewed or closed. */
+static bool has_lapsed(const struct lockd_session *s, uint64_t now_ms)
+{
+    return s != NULL && now_ms >= s->valid_until_ms && s->closing == NULL;
+}
+
 /* Sends urgent calls first, then watches, then one call of each queue in turn. */
 void call_queues_pump(struct engine *e, uint64_t now_ms)
 {
@@ -111,7 +118,7 @@ void call_queues_pump(struct engine *e, uint64_t now_ms)
         struct call_queue *queue = LIST_ELEMENT(e->runnable.next, struct call_queue, runnable);
         list_remove(&queue->runnable);
         c = call_queue_next(queue);
-        if (c != NULL) {
+        if (c != NULL && !has_lapsed(queue->session, now_ms) && !bulk_holds_back(c)) {
             send_if_admitted(c, now_ms);
             call_queue_wake(e, queue);
         }
@@ -444,6 +451,9 @@ static void count_sent(struct call *c, bool sent)
     e->answers_due += c->waits ? 0 : one;
     e->commands_due += c->command_bytes > 0 ? one : 0;
     e->command_bytes_due += c->command_bytes * one;
+    if (c->command_bytes >= BULK_BYTES) {
+        bulk_count(c, sent);
+    }
     e->one_shots += call_may_repeat(c) ? 0 : one;
     c->queue->in_flight += c->waits ? 0 : (uint32_t)one;
 }

@@ -22,7 +22,7 @@ struct call_queue {
     struct list unsent;
     struct list sent;
     struct list paused;
-    /* In engine->runnable while the queue may have a call to send. */
+    /* In engine->runnable, or in `bulk.waiting`, while the queue may have a call to send. */
     struct list runnable;
     struct lockd_session *session; /* NULL: a queue of the engine. */
     uint32_t in_flight;            /* Unanswered calls, without waiting acquires. */
@@ -129,8 +129,12 @@ struct call {
     uint64_t line_end;
     /* While SENT: the size of the request's line, if it counts in `commands_due`. */
     size_t command_bytes;
+    /* While SENT, for a large command: `bulk.bytes_due` just after it was sent. */
+    size_t bulk_bytes_ahead;
     uint64_t sent_ms;     /* When the last attempt was sent. */
     uint64_t deadline_ms; /* When the call times out, or TIMER_NEVER. */
+    /* Of an acquire that has timed out: how long it may await its outcome; 0: it hasn't. */
+    uint64_t overtime_until_ms;
     uint64_t retry_ms;    /* While PAUSED: when to send it again. */
     /* For a call in the background: the log slot of its last refusal; 0: none. */
     uint64_t refused_at;

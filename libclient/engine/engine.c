@@ -31,6 +31,7 @@ static void init(struct engine *e, const struct engine_config *config)
     call_queue_init(&e->replica_reads, NULL);
     call_queue_init(&e->nearby.lent, NULL);
     list_init(&e->runnable);
+    bulk_init(&e->bulk);
     list_init(&e->sessions);
     list_init(&e->observers);
     watches_init(&e->watches);

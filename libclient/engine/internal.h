@@ -30,6 +30,7 @@
 #define LIBCLIENT_ENGINE_INTERNAL_H
 
 #include "libclient/engine/acks.h"
+#include "libclient/engine/bulk.h"
 #include "libclient/engine/cache_table.h"
 #include "libclient/engine/call.h"
 #include "libclient/engine/deletion.h"
@@ -234,6 +235,7 @@ struct engine {
     size_t one_shots;           /* Those of `in_flight` that must not be repeated. */
     size_t commands_due;        /* Those of `answers_due` that are commands... */
     size_t command_bytes_due;   /* ...and the size of their lines. */
+    struct bulk bulk;
     uint64_t overloaded_until_ms; /* See ENGINE_OVERLOAD_MS. */
     uint64_t caller;              /* Used only in the entry engine; see engine_set_caller(). */
     bool closed;

@@ -748,6 +748,14 @@ void link_update(struct engine *e, uint64_t now_ms)
     }
 }
 
+/* Whether the process was frozen beyond the time at which it would have used or closed the
+ * connection.  That may have died unnoticed, and would leave a one-shot's outcome unknown. */
+static bool has_slept(const struct engine *e, uint64_t now_ms)
+{
+    return now_ms >= e->link.received_ms + IDLE_MS + STABLE_MS && e->link.state == LINK_READY &&
+           e->in_flight == 0 && e->config.use == ENGINE_ORDINARY && is_needed(e);
+}
+
 void link_update_alone(struct engine *e, uint64_t now_ms)
 {
     struct link *l = &e->link;
@@ -756,7 +764,7 @@ void link_update_alone(struct engine *e, uint64_t now_ms)
     }
     if (l->state == LINK_NONE && is_needed(e)) {
         connect_to_current(e, now_ms);
-    } else if (l->state == LINK_LEAVING && !has_answers_to_wait_for(e)) {
+    } else if (has_slept(e, now_ms) || (l->state == LINK_LEAVING && !has_answers_to_wait_for(e))) {
         drop_connection(e, now_ms);
         connect_to_current(e, now_ms);
     } else if (l->state == LINK_REPLICA && needs_master(e)) {

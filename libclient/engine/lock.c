@@ -16,6 +16,8 @@
  */
 #include "libclient/engine/internal.h"
 
+#include "paxos/base/min_max.h"
+
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -339,12 +341,21 @@ static void continue_without_lock(struct call *c, uint64_t now_ms, enum lockd_rc
     call_continue_in_background(c, rc);
 }
 
+/* Only the cell's reply shows whether the lock was busy, so the call exceeds its timeout for that
+ * reply, but not during an outage. */
 static void on_acquire_deadline(struct call *c, uint64_t now_ms)
 {
     if (!call_maybe_received(c)) {
         call_end(c, now_ms, LOCKD_E_UNAVAILABLE);
-    } else if (!c->cancelling) {
+        return;
+    }
+    if (!c->cancelling) {
         begin_cancel(c, now_ms);
+        c->overtime_until_ms = c->deadline_ms;
+    }
+    if (now_ms < c->overtime_until_ms && silence_is_answering(c->engine, now_ms)) {
+        c->deadline_ms = min_of(c->overtime_until_ms, now_ms + SILENCE_ANSWER_MS);
+        call_set_timer(c);
     } else {
         continue_without_lock(c, now_ms, LOCKD_E_UNKNOWN);
     }

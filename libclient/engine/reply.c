@@ -306,6 +306,9 @@ static bool may_deny_connection(const struct call *c, const struct wire_reply *r
 void call_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     struct engine *e = c->engine;
+    if (c->command_bytes >= BULK_BYTES) {
+        bulk_answered(c, now_ms);
+    }
     if (may_deny_connection(c, reply)) {
         session_keepalive_now(c->session);
         call_retry(c, now_ms);

@@ -235,6 +235,7 @@ static void extend(struct lockd_session *s, uint64_t sent_ms, uint64_t now_ms,
     }
     if (s->valid_until_ms > now_ms) {
         session_set_state(s, now_ms >= low_ms(s) ? LOCKD_LEASE_LOW : LOCKD_SAFE);
+        call_queue_wake(s->engine, &s->queue); /* The lease may have lapsed in the same state. */
     } else if (s->state == LOCKD_OPENING) {
         session_set_state(s, LOCKD_JEOPARDY);
     }

@@ -47,6 +47,19 @@ uint64_t silence_timeout_ms(const struct engine *e, uint64_t now_ms)
     return e->one_shots > 0 || ms > limit_ms ? limit_ms : ms;
 }
 
+bool silence_is_answering(struct engine *e, uint64_t now_ms)
+{
+    const struct link *l = &e->link;
+    if (l->state != LINK_READY) {
+        return false;
+    }
+    if (l->probe->state != CALL_SENT) {
+        call_send(l->probe, now_ms);
+    }
+    return now_ms < l->probe->sent_ms + SILENCE_ANSWER_MS ||
+           now_ms < l->received_ms + SILENCE_ANSWER_MS;
+}
+
 void silence_request_sent(struct engine *e, uint64_t now_ms)
 {
     struct link *l = &e->link;

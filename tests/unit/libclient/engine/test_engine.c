@@ -304,18 +304,44 @@ static void test_window_of_bytes(void **state)
     struct world *w = world_new("10.0.0.1");
     struct outcome o = {.times = 0};
     struct wire_request r;
-    open_session(w);
-    for (unsigned i = 0; i <= PUTS; i++) {
+    struct lockd_session *other = open_session(w);
+    for (unsigned i = 0; i < 2 * PUTS; i++) {
         assert_int_equal(engine_call(w->engine, w->now_ms, NULL, &large, 5000, done, &o),
                          LOCKD_OK);
-        flush(w);
-        if (i < PUTS) {
-            r = expect(w, OP_NODE_PUT);
-        }
     }
+    /* The speed of the link is unknown, and then low.  Small commands pass. */
+    for (unsigned i = 0; i < 2; i++) {
+        struct wire_request first = expect(w, OP_NODE_PUT);
+        char id[32];
+        first.id.data = memcpy(id, first.id.data, first.id.size);
+        expect_nothing(w);
+        put(w, other, &o);
+        r = expect(w, OP_NODE_PUT);
+        w->now_ms += i == 0 ? 900 : 1;
+        reply_ok(w, &r);
+        reply_ok(w, &first);
+    }
+    unsigned sent = 0;
+    while (next_request(w, &r)) {
+        sent++;
+    }
+    assert_in_range(sent, PUTS - 2, PUTS);
+    world_free(w);
+}
+
+/* The connection may have died unnoticed, and would leave the outcome unknown. */
+static void test_one_shot_after_a_freeze(void **state)
+{
+    (void)state;
+    struct world *w = world_new("10.0.0.1");
+    struct outcome o = {.times = 0};
+    open_session(w);
+    const uint64_t old_link = w->link;
+    w->now_ms += 40000;
+    put(w, /* session= */ NULL, &o);
+    assert_int_not_equal(engine_request(w->engine)->link, old_link);
     expect_nothing(w);
-    reply_ok(w, &r);
-    expect(w, OP_NODE_PUT);
+    assert_int_equal(o.times, 0);
     world_free(w);
 }
 
@@ -555,6 +581,7 @@ int main(void)
         cmocka_unit_test(test_denied_after_reconnecting),
         cmocka_unit_test(test_overloaded),
         cmocka_unit_test(test_window_of_bytes),
+        cmocka_unit_test(test_one_shot_after_a_freeze),
         cmocka_unit_test(test_overloaded_window),
         cmocka_unit_test(test_reads),
         cmocka_unit_test(test_any_order_of_members),
