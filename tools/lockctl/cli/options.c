@@ -354,12 +354,26 @@ bool parse_global_options(struct lockctl *ctl, int argc, char **argv)
     return true;
 }
 
+/* A second value normally replaces the first.  For a condition, such as --if-lock, that would
+ * silently drop a safeguard. */
+static bool replaces_condition(const struct option_row *row, const char *earlier)
+{
+    return earlier != NULL && row->argument != NULL && row->name != NULL &&
+           strncmp(row->name, "if-", strlen("if-")) == 0 && strcmp(earlier, optarg) != 0;
+}
+
 bool parse_options(struct lockctl *ctl, int argc, char **argv, void *target)
 {
+    const char *arguments[OPTIONS_MAX] = {NULL};
     const struct syntax s = syntax_of(ctl);
     const bool stops = ctl->verb == NULL && ctl->command->stops_at_operand;
     char name[NAME_SIZE];
     for (int i; (i = next_option(&s, argc, argv, stops, name)) >= 0;) {
+        if (replaces_condition(s.all.rows[i], arguments[i])) {
+            usage_error(ctl, "%s is given twice; for several conditions, use lockctl txn", name);
+            return false;
+        }
+        arguments[i] = optarg;
         if ((size_t)i < s.own_count) {
             ctl->given_options |= UINT32_C(1) << i;
             if (!apply_option(ctl, s.all.rows[i], name, target)) {
