@@ -147,9 +147,13 @@ class Decorated(Function):
 
     def finished(self, result: Any) -> Any:
         """The function's result.  Raises TypeError if that is work that has yet to run."""
-        if not stop_if_unfinished(result):
+        parts = [result]
+        if type(result) in (list, tuple, set):
+            parts = [part for part in result if is_future(part) or inspect.iscoroutine(part)]
+        unfinished = [part for part in parts if stop_if_unfinished(part)]
+        if not unfinished:
             return result
-        raise self._refusal(f"has returned a {type(result).__name__}",
+        raise self._refusal(f"has returned a {type(unfinished[0]).__name__}",
                             "finish the work in the function, or take the lock where the work runs")
 
     def _check_kind(self, function: Callable[..., Any], awaited: bool) -> None:

@@ -136,9 +136,8 @@ class Held(Grant, Block):
         self._link.call_later(self._margin, self._give_up_idle)  # The program needs that to stop.
         try:  # On a thread of its own, because a log handler or on_lost may wait.
             waiting.spawn(self._tell, "lockd-lost")
-        except RuntimeError as error:  # There are too many, or the program ends.
-            core.log(logging.ERROR, "the lock %s is lost, and on_lost can't run: %s", self.name,
-                     error)
+        except RuntimeError:  # There are too many, or the program ends.
+            self._link.call_soon(self._tell)
 
     def _tell(self) -> None:
         if self._pid != os.getpid():  # A greenlet survives a fork.

@@ -95,11 +95,12 @@ class Request(RequestBase[B]):
 
         The function must finish its work under the lock.  A generator function raises TypeError,
         and so does a call that returns a generator, a coroutine, a `map` or `filter`, or an
-        unfinished future or task, which is then cancelled.  For work that is meant to outlast the
-        lock, use a `with` block.
+        unfinished future or task, also in a list, which is then cancelled.  For work that is meant
+        to outlast the lock, use a `with` block.
 
         Raises: Invalid."""
         decorated = Decorated(function, self._wanted, awaited=False)
+        self._is_unused = False
 
         def locked(*arguments: object, **named: object) -> Any:
             wanted = self._wanted.for_call(arguments, named)

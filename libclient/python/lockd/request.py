@@ -197,6 +197,9 @@ class RequestBase(Generic[B]):
     """Common to both kinds of Request.  An object has one lock at a time, unless it is reentrant:
     then it has the levels of any number of threads or tasks."""
 
+    _is_unused = False
+    _has_warned = False  # Of an unused request, in this process.
+
     def __init__(self, wanted: Wanted) -> None:
         self._wanted = wanted
         self._moment = new_moment()
@@ -204,12 +207,21 @@ class RequestBase(Generic[B]):
         self._users: Dict[int, object] = {}  # By process: what waits, or is in a block.
         # If reentrant: each level, with its thread or task, and whether it is a block.
         self._levels: Dict[B, Tuple[object, bool]] = {}
+        self._is_unused = True
+
+    def __del__(self) -> None:
+        # A program may keep a request for a case that never comes, until its end.
+        if self._is_unused and not RequestBase._has_warned and not sys.is_finalizing():
+            RequestBase._has_warned = True
+            log(logging.WARNING, "the request for %s was never used; it locks nothing without a "
+                "with statement or acquire()", self._wanted)
 
     def __repr__(self) -> str:
         return f"<lock {self._wanted}; acquire() or a with statement takes it>"
 
     def _take(self) -> None:
         """Reserves the object, until _free().  Raises Invalid if it is in use."""
+        self._is_unused = False
         if self._wanted.reentrant:
             return
         user = object()

@@ -166,6 +166,7 @@ class Link:
         self._opener = Mutex()
         self._opening: Optional[Opening] = None
         self._later: Deque[Tuple[float, Callable[[], None]]] = collections.deque()
+        self._soon: Deque[Callable[[], None]] = collections.deque()
         start_thread(self._attend, "lockd")
         close_at_exit(self)
 
@@ -214,6 +215,11 @@ class Link:
     def call_later(self, seconds: float, function: Callable[[], None]) -> None:
         """Schedules a call on the thread.  `seconds` never varies, so calls are due in order."""
         self._later.append((time.monotonic() + seconds, function))
+        self._wake()
+
+    def call_soon(self, function: Callable[[], None]) -> None:
+        """Like call_later(), for a function that has no other thread to run on."""
+        self._soon.append(function)
         self._wake()
 
     def close(self) -> None:
@@ -355,6 +361,8 @@ class Link:
                 statuses = reporter.changes.since_last(session)
                 if not self.closed:  # A session that is being closed looks as if in jeopardy.
                     reporter.tell(statuses)
+            while self._soon:
+                self._soon.popleft()()
             later = self._later
             while later and later[0][0] <= time.monotonic():
                 later.popleft()[1]()

@@ -90,6 +90,7 @@ class Request(RequestBase[B]):
 
         Raises: Invalid."""
         decorated = Decorated(function, self._wanted, awaited=True)
+        self._is_unused = False
 
         async def locked(*arguments: object, **named: object) -> Any:
             wanted = self._wanted.for_call(arguments, named)

@@ -4,6 +4,7 @@
 The file `round` has the number of the round, and a waiting party holds the ephemeral lock
 `NUMBER/PARTY`, its ticket.  Parties arrive one at a time, under the lock of `round`, so each round
 has exactly its number of parties.  The last one writes the next number, which the others watch.
+A ticket contains its party's number of parties, unless release 0.4.0 has created it.
 
 A party that times out writes the same number again as it deletes its ticket.  The last party writes
 only if the file is unchanged since it counted, so it never counts a party that reports a timeout.
@@ -16,12 +17,13 @@ import secrets
 from typing import Any, Optional, Tuple
 
 from lockd.core import Deadline
-from lockd.errors import Invalid, LockLost, NotAcquired, NotFound
+from lockd.errors import Conflict, Invalid, LockLost, NotAcquired, NotFound
 from lockd.operations import Delete, If, Put
 from lockd.recipes.script import C, Recipe, Script, at_most, release
 from lockd.values import File
 
 PARTIES_MAX = 1000
+COMPARED_MAX = 32  # Tickets among which a party looks for one with a number of parties.
 TICKET_CHECK = 1.0  # Seconds between two checks that a party's session has survived.
 ARRIVAL = 1.0  # Seconds that a party may wait for the arrivals before it, whatever its timeout.
 
@@ -30,8 +32,9 @@ class BarrierBase(Recipe[C]):
     """Common to both kinds of Barrier."""
 
     def __init__(self, cell: C, name: str, parties: int, *, party: Optional[str] = None) -> None:
-        """All parties must give the same number.  A dead party counts until its lease is over.  If
-        it may be restarted sooner, give each party a name, so that it never counts twice.
+        """All parties must give the same number; a party that arrives with another gets Conflict.
+        A dead party counts until its lease is over.  If it may be restarted sooner, give each party
+        a name, so that it never counts twice.
 
         Raises: Invalid."""
         super().__init__(cell, name)
@@ -79,6 +82,7 @@ class BarrierBase(Recipe[C]):
             tickets = f"{self._directory}/{number}"
             ticket = yield cell.lock(f"{tickets}/{self._party or secrets.token_hex(16)}",
                                      deadline.left, ephemeral=True).acquire()
+            yield from self._agree(tickets, ticket, deadline)
             while _number(file := (yield from self._read(deadline))) == number:
                 try:
                     arrived = (yield from self._retry(deadline, cell.stat, tickets)).children
@@ -96,6 +100,23 @@ class BarrierBase(Recipe[C]):
             yield from release(ticket)
             yield from release(door)
             raise
+
+    def _agree(self, tickets: str, ticket: Any, deadline: Deadline) -> Script[None]:
+        """Compares the number of parties with one earlier ticket, since those agree."""
+        cell, own = self._calls, str(self.parties).encode()
+        with contextlib.suppress(NotFound):  # The session has ended, and with it the only ticket.
+            for entry in (yield from self._retry(deadline, cell.list, tickets, limit=COMPARED_MAX)):
+                other = b""
+                with contextlib.suppress(NotFound):
+                    if entry.stat is not None and entry.stat.size > 0:
+                        other = (yield from self._retry(deadline, cell.get,
+                                                        f"{tickets}/{entry.name}")).content
+                if other == own:
+                    break
+                if other.isdigit():
+                    raise Conflict(f"{self.name}: parties={self.parties}, but the waiting parties "
+                                   f"have parties={int(other)}; give all the same number")
+        yield from self._retry(deadline, cell.put, ticket.name, own, if_lock=ticket)
 
     def _await_others(self, number: int, ticket: Any, watch: Any, deadline: Deadline
                       ) -> Script[bool]:
