@@ -37,6 +37,29 @@ func TestTinyTTLIsRefused(t *testing.T) {
 	}
 }
 
+func TestBusyAndReleasedLocksAlsoMatchErrUnavailable(t *testing.T) {
+	client := lockdtest.Start(t).Connect(lockd.Config{})
+	lock, err := client.Lock(context.Background(), "busy")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	_, busy := client.Lock(ctx, "busy")
+	_ = lock.Unlock()
+	_, released := client.Get(lock.Context(), "busy")
+	for err, targets := range map[error][]error{
+		busy:     {lockd.ErrLocked, lockd.ErrUnavailable, context.DeadlineExceeded},
+		released: {lockd.ErrNotHeld, lockd.ErrUnavailable, context.Canceled},
+	} {
+		for _, target := range targets {
+			if !errors.Is(err, target) {
+				t.Errorf("%q doesn't match %q", err, target)
+			}
+		}
+	}
+}
+
 func TestExpiredWaitDoesNotBlameTheCell(t *testing.T) {
 	client := lockdtest.Start(t).Connect(lockd.Config{})
 	if _, err := client.Lock(context.Background(), "busy"); err != nil {

@@ -29,7 +29,7 @@ func (c *Client) updateBinding(s *session, id, endpoints string) {
 	var wanted []*session
 	if to := c.cellOf(id, endpoints); to != nil {
 		if partner := to.live(forLocks); partner == nil {
-			go c.openPartner(s, to)
+			c.spawn(func() { c.openPartner(s, to) })
 		} else if partner.isSafe(now() + partner.lease/3) { // Otherwise its lease may end soon.
 			wanted = append(wanted, partner)
 		}
@@ -48,7 +48,7 @@ func (c *Client) updateBinding(s *session, id, endpoints string) {
 	if len(wanted) > 0 {
 		p = object{"cell": wanted[0].cell.id, "partner": wanted[0].id}
 	}
-	go c.rebind(s, p, wanted)
+	c.spawn(func() { c.rebind(s, p, wanted) })
 }
 
 func (c *Client) openPartner(s *session, to *cell) {

@@ -5,6 +5,7 @@ package lockd
 import (
 	"context"
 	"strconv"
+	"sync/atomic"
 	"time"
 )
 
@@ -12,15 +13,18 @@ const (
 	pauseFirst = 4 * time.Millisecond
 	pauseMax   = 250 * time.Millisecond
 	hopsAtOnce = 2
-	waiting    = 20 * time.Millisecond // An acquire without a reply by then leaves the window.
+	waiting    = 20 * time.Millisecond  // An acquire without a reply by then leaves the window.
+	probeLead  = 500 * time.Millisecond // How long before its deadline an acquire probes the master.
 )
 
 // A call is one request with all its attempts; see "Retry a command" in the protocol's manual.
 type call struct {
 	client  *Client
 	method  string
+	name    string
 	top     string
 	purpose purpose
+	waits   bool            // The command is an acquire that may wait.
 	params  []byte          // Those of a command, as JSON text.
 	read    func(*link) any // Returns the parameters of any other request.
 	// These two are optional, and are called with Client.mu.
@@ -32,11 +36,13 @@ type call struct {
 	pinned      bool // The command concerns the session itself, and so never follows a name.
 	number      uint64
 	lostAttempt bool // An attempt went unanswered, and may take effect.
+	isQueued    bool // The last attempt was waiting at a master that answers.
 	trouble     string
 }
 
 func (c *Client) newCall(method, name string, p purpose) *call {
-	return &call{client: c, method: method, top: topOf(name), purpose: p, trouble: "no answer"}
+	return &call{client: c, method: method, name: name, top: topOf(name), purpose: p,
+		trouble: "no answer"}
 }
 
 // command runs a command that concerns the session itself.
@@ -58,7 +64,9 @@ func (k *call) complete(ctx context.Context) (*result, error) {
 		return r, nil
 	case k.lostAttempt:
 		unknown := newError(ErrUnknownOutcome, "%s may or may not take effect: %v", k.method, err)
-		unknown.cause = err.cause
+		if unknown.cause = err.cause; err.Code == ErrLockLost.Code {
+			unknown.also = err
+		}
 		return nil, unknown
 	}
 	return nil, err
@@ -92,6 +100,9 @@ func (k *call) check() *Error {
 		return kind("cancelled", "the request is no longer needed")
 	case k.session != nil && k.session.endReason != "":
 		return kind(codeExpired, k.session.endReason)
+	case k.session != nil && !k.pinned && !k.lostAttempt && now() >= k.session.leaseUntil:
+		// If the session has expired, a lost reply would leave the outcome unknown for good.
+		return retryable("the cell hasn't renewed the session")
 	}
 	return nil
 }
@@ -102,6 +113,9 @@ func (k *call) attempt(ctx context.Context) (*result, *Error) {
 	setDefault(&k.cell, c.routes[k.top])
 	setDefault(&k.cell, c.home)
 	err, l := k.check(), k.cell.current()
+	if k.isQueued = false; l == nil && err != nil && err.data.Retry == "same" {
+		err = nil // The search for the master has a better explanation.
+	}
 	setDefault(&k.session, k.cell.live(k.purpose))
 	c.mu.Unlock()
 	if err == nil && l == nil {
@@ -149,13 +163,19 @@ func (k *call) sendRead(ctx context.Context, l *link) (*result, *Error) {
 
 func (k *call) sendCommand(ctx context.Context, l *link) (*result, *Error) {
 	c, s := k.client, k.session
+	arrived, err := l.bulk.admit(ctx, len(k.params))
+	if err != nil {
+		return nil, err
+	}
 	select {
 	case s.inFlight <- struct{}{}:
 	case <-ctx.Done():
+		arrived()
 		return nil, interrupted(ctx, k.trouble)
 	}
 	stamped, err := k.stamp()
 	if err != nil {
+		arrived()
 		<-s.inFlight
 		return nil, err
 	}
@@ -163,7 +183,10 @@ func (k *call) sendCommand(ctx context.Context, l *link) (*result, *Error) {
 	if k.method == "lock.acquire" {
 		timer = time.AfterFunc(waiting, func() { <-s.inFlight })
 	}
-	r, err := await(ctx, l.send(k.method, stamped))
+	if deadline, has := ctx.Deadline(); has && k.waits {
+		defer k.probe(l, time.Until(deadline))()
+	}
+	r, err := await(ctx, l.sendThen(k.method, stamped, arrived))
 	if timer == nil || timer.Stop() {
 		<-s.inFlight
 	}
@@ -180,6 +203,19 @@ func (k *call) sendCommand(ctx context.Context, l *link) (*result, *Error) {
 		c.updateBinding(s, data.Bind, data.Endpoints)
 	}
 	return nil, err
+}
+
+// probe finds out shortly before the deadline whether an acquire waits for a busy lock or for a
+// silent master. Call the result at the end of the attempt.
+func (k *call) probe(l *link, left time.Duration) func() {
+	var answered atomic.Bool
+	timer := time.AfterFunc(left-least(left/4*3, probeLead), func() {
+		_ = l.post("cell.status", object{}, func(_ *result, err *Error) { answered.Store(err == nil) })
+	})
+	return func() {
+		timer.Stop()
+		k.isQueued = answered.Load() && l.isOpen()
+	}
 }
 
 // stamp returns the parameters together with those of a command of the session.
@@ -226,7 +262,10 @@ func (k *call) recover(ctx context.Context, err *Error, failures int) *Error {
 		}
 	case data.Retry != "same":
 		c.mu.Unlock()
-		return err
+		if isTransaction { // The cell names the refused operation.
+			return err
+		}
+		return newRefusal(k.name, err)
 	case data.Index != nil && !k.lostAttempt && !isTransaction:
 		k.dropNumber() // A paused command would hold up the session's later commands.
 	}

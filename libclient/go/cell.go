@@ -15,6 +15,7 @@ const (
 	directLimit   = 300 * time.Millisecond  // For the master's own address, if forwarding works.
 	roundPause    = 50 * time.Millisecond
 	roundPauseMax = 500 * time.Millisecond
+	staleLimit    = 10 * time.Second // How long a master of an older epoch is refused.
 )
 
 // A cell is the way to the master of one cell, and the client's sessions there. Client.mu guards
@@ -28,6 +29,8 @@ type cell struct {
 	link         *link
 	round        *round // Is under way.
 	failedRounds int
+	staleUntil   time.Duration // Is 0 unless the search has met an older master.
+	hosts        map[string]*host
 
 	sessions [purposes]*session
 	opening  [purposes]chan struct{} // Full while a goroutine opens the session.
@@ -62,7 +65,8 @@ func (c *cell) search() *round {
 				addresses = append(addresses, address)
 			}
 		}
-		go c.tryAll(c.round, append(addresses, last...))
+		r := c.round
+		c.client.spawn(func() { c.tryAll(r, append(addresses, last...)) })
 	}
 	return c.round
 }
@@ -93,12 +97,22 @@ func (c *cell) tryAll(r *round, addresses []string) {
 	var troubles []string
 	like := ErrDenied
 	for _, address := range addresses {
-		if r.link, status, r.err = c.tryAddress(address); r.err == nil {
+		targets, err := c.resolve(address, lookupLimit)
+		failures := []error{err}
+		for i := 0; i < len(targets) && r.link == nil; i++ {
+			r.link, status, r.err = c.tryTarget(targets[i])
+			failures = append(failures, r.err)
+		}
+		if r.link != nil {
 			break
 		}
-		troubles = append(troubles, r.err.Error())
-		if errors.Is(r.err, ErrUnavailable) {
-			like = ErrUnavailable
+		for _, err := range failures {
+			if err != nil {
+				troubles = union(troubles, err.Error())
+			}
+			if errors.Is(err, ErrUnavailable) {
+				like = ErrUnavailable
+			}
 		}
 	}
 	if r.link == nil {
@@ -118,7 +132,7 @@ func (c *cell) tryAll(r *round, addresses []string) {
 
 func (c *cell) adopt(l *link, status *result) {
 	l.established.Store(true)
-	c.link, c.failedRounds, c.learned = l, 0, nil
+	c.link, c.failedRounds, c.staleUntil, c.learned = l, 0, 0, nil
 	c.name, c.id, c.epoch = status.Cell, status.CellID, status.Epoch
 	for _, member := range status.Members {
 		if member.Client != "" && !c.client.config.OnlyGiven {
@@ -132,18 +146,23 @@ func (c *cell) adopt(l *link, status *result) {
 	}
 }
 
-// tryAddress returns a link to the master that the replica leads to, preferably a direct one.
-func (c *cell) tryAddress(address string) (*link, *result, error) {
-	l, status, err := c.greet(address, greetLimit)
+// tryTarget returns a link to the master that the replica leads to, preferably a direct one.
+func (c *cell) tryTarget(to target) (*link, *result, error) {
+	l, status, err := c.greet(to, greetLimit)
 	if status == nil || c.client.config.OnlyGiven || status.Master == "" ||
-		status.Master == address || status.Via == 0 && status.Serving {
+		status.Master == to.address || status.Via == 0 && status.Serving {
 		return l, status, err
 	}
 	limit := greetLimit
 	if l != nil {
 		limit = directLimit
 	}
-	direct, directStatus, _ := c.greet(status.Master, limit)
+	var direct *link
+	var directStatus *result
+	targets, _ := c.resolve(status.Master, least(limit, lookupLimit))
+	for i := 0; i < len(targets) && direct == nil; i++ {
+		direct, directStatus, _ = c.greet(targets[i], limit)
+	}
 	if direct == nil {
 		return l, status, err
 	}
@@ -154,14 +173,15 @@ func (c *cell) tryAddress(address string) (*link, *result, error) {
 }
 
 // greet returns a link only if it leads to the right master, but any status that it has received.
-func (c *cell) greet(address string, limit time.Duration) (*link, *result, error) {
+func (c *cell) greet(to target, limit time.Duration) (*link, *result, error) {
+	address := to.address
 	ctx, cancel := context.WithTimeout(c.client.life, limit)
 	defer cancel()
 	credential, err := c.client.config.credential()
 	if err != nil {
 		return nil, nil, err
 	}
-	l, err := dial(ctx, c.client.life, address, &c.client.config)
+	l, err := dial(ctx, c.client, to)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -190,7 +210,7 @@ func (c *cell) greet(address string, limit time.Duration) (*link, *result, error
 	return l, status, nil
 }
 
-// flawOf needs no lock, because only rounds change the members that it reads.
+// flawOf needs no lock, because only rounds change the members that it uses.
 func (c *cell) flawOf(status *result) string {
 	switch {
 	// A cell keeps its name, but gets a new id when it is recovered.
@@ -198,8 +218,11 @@ func (c *cell) flawOf(status *result) string {
 		return fmt.Sprintf("it belongs to a different cell, %q", status.Cell)
 	case !status.Serving:
 		return "it isn't the master, and can't forward to one"
-	case status.Epoch < c.epoch:
-		return "its master is older than one already seen"
+	case status.Epoch < c.epoch && status.CellID == c.id:
+		// If no other master appears, the cell has gone back to an old copy of its store.
+		if setDefault(&c.staleUntil, now()+staleLimit); now() < c.staleUntil {
+			return "its master is older than one already seen"
+		}
 	}
 	return ""
 }

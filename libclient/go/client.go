@@ -40,6 +40,7 @@ type Client struct {
 	end        context.CancelFunc
 	lastHandle atomic.Uint64
 	once       sync.Once
+	goroutines goroutines
 
 	mu       sync.Mutex // Also guards the sessions and locks.
 	closed   bool
@@ -66,7 +67,7 @@ func Connect(ctx context.Context, config Config) (*Client, error) {
 		_, err := c.home.connect(ctx)
 		switch {
 		case err == nil:
-			go c.keepSessions()
+			c.spawn(c.keepSessions)
 			return c, nil
 		case ctx.Err() != nil:
 			err = interrupted(ctx, trouble)
@@ -74,13 +75,13 @@ func Connect(ctx context.Context, config Config) (*Client, error) {
 			trouble = err.Error()
 			continue
 		}
-		c.end()
+		c.stop()
 		return nil, err
 	}
 }
 
 // Close releases all locks, so stop using them first. If the cell is out of reach, they end with
-// their lease.
+// their lease. When Close returns, the client's goroutines have ended, except for calls of Logf.
 func (c *Client) Close() {
 	c.once.Do(func() {
 		limits := map[*session]time.Duration{}
@@ -105,8 +106,51 @@ func (c *Client) Close() {
 		}
 		c.mu.Unlock()
 		closing.Wait()
-		c.end()
+		c.stop()
 	})
+}
+
+// Connected reports whether the client has a connection to a master, for a readiness probe. The
+// client notices a broken connection at once, and a silent master within 9 s.
+func (c *Client) Connected() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, known := range c.cells {
+		if known.current() != nil {
+			return !c.closed
+		}
+	}
+	return false
+}
+
+type goroutines struct {
+	sync.Mutex
+	running sync.WaitGroup
+	stopped bool
+}
+
+// spawn starts a goroutine for which Close waits. It must end when c.life does.
+func (c *Client) spawn(work func()) {
+	g := &c.goroutines
+	g.Lock()
+	defer g.Unlock()
+	if g.stopped {
+		go work()
+		return
+	}
+	g.running.Add(1)
+	go func() {
+		defer g.running.Done()
+		work()
+	}()
+}
+
+func (c *Client) stop() {
+	c.end()
+	c.goroutines.Lock()
+	c.goroutines.stopped = true
+	c.goroutines.Unlock()
+	c.goroutines.running.Wait()
 }
 
 // limit gives a context without a deadline the client's timeout.
@@ -137,6 +181,9 @@ func (c *Client) keepSessions() {
 				c.keepAlive(s)
 			}
 		}
+		if c.home.current() == nil && !c.closed { // Keeps Connected true in an idle client.
+			c.home.search()
+		}
 		c.locate()
 		c.mu.Unlock()
 	}
@@ -159,7 +206,7 @@ func (c *Client) keepAlive(s *session) {
 			if sentAt > s.boundAt { // An earlier request can't know the present binding.
 				c.updateBinding(s, r.Bind, r.Endpoints)
 			}
-		case err.Code == codeExpired:
+		case err.Code == codeExpired || err.Code == ErrDenied.Code:
 			c.expired(s, err)
 		default:
 			s.keepAliveAt = least(s.keepAliveAt, now()+boundKeepAlive)
@@ -200,7 +247,8 @@ func (c *Client) expired(s *session, err *Error) {
 }
 
 func (c *Client) addCell(endpoints []string, id string) *cell {
-	added := &cell{client: c, given: endpoints, id: id, reading: make(chan struct{}, window)}
+	added := &cell{client: c, given: endpoints, id: id, hosts: map[string]*host{},
+		reading: make(chan struct{}, window)}
 	for i := range added.opening {
 		added.opening[i] = make(chan struct{}, 1)
 	}

@@ -27,7 +27,7 @@ func (c *Client) Campaign(ctx context.Context, name string, value []byte,
 		if err == nil && lost == nil {
 			return l, nil
 		}
-		go l.Unlock()
+		c.spawn(func() { _ = l.Unlock() })
 		if lost == nil && !errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrUnknownOutcome) {
 			return nil, err
 		}
@@ -60,9 +60,7 @@ func (c *Client) Observe(ctx context.Context, name string) (*Stream[Leader], err
 					return Leader{}, err
 				}
 			}
-			w.mu.Lock()
-			w.queue = nil // The read shows the effects of these events.
-			w.mu.Unlock()
+			w.take(anyRevision) // The read shows the effects of these events.
 			leader, err := c.Leader(ctx, name)
 			if mustRead = errors.Is(err, ErrUnavailable) && ctx.Err() == nil; mustRead {
 				pause(ctx, repeatPause)

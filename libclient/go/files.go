@@ -39,12 +39,20 @@ type WriteOption func(*opParams)
 // IfGeneration makes the call fail with ErrConflict unless the file has this generation. With 0,
 // a Put fails with ErrExists unless the file is missing.
 func IfGeneration(generation uint64) WriteOption {
-	return func(p *opParams) { p.IfGeneration = signed(generation) }
+	return func(p *opParams) { setOnce(p, &p.IfGeneration, *signed(generation)) }
 }
 
 // IfHeld makes the call fail with ErrNotHeld unless the lock with this sequencer is still held when
 // the cell executes the call.
-func IfHeld(sequencer string) WriteOption { return func(p *opParams) { p.IfHeld = &sequencer } }
+func IfHeld(sequencer string) WriteOption {
+	return func(p *opParams) { setOnce(p, &p.IfHeld, sequencer) }
+}
+
+// setOnce keeps a second condition of the same kind from replacing the first unnoticed.
+func setOnce[T comparable](p *opParams, member **T, value T) {
+	p.isAmbiguous = p.isAmbiguous || *member != nil && **member != value
+	*member = &value
+}
 
 // TTL makes the cell delete the file when it hasn't been written for this long, which must be at
 // least a second. With 0, the file doesn't expire.

@@ -28,12 +28,17 @@ const (
 	// The cell then needs half the processor time for them.
 	burst     = 4
 	burstWait = time.Millisecond
+	// If a timer is this late, the process was paused, and may not have read its input yet.
+	lateTimer = 20 * time.Millisecond
+	catchUp   = 250 * time.Millisecond
 )
 
 // A link is one connection to a replica. It closes itself when the replica falls silent.
 type link struct {
-	address     string
+	target
 	conn        net.Conn
+	plain       net.Conn // Closing TLS could block.
+	bulk        bulk
 	closed      chan struct{}
 	wake        chan struct{} // There is output.
 	heard       atomic.Bool
@@ -61,32 +66,29 @@ type reply struct {
 	err *Error
 }
 
-// dial opens a link that lasts at most as long as life.
-func dial(ctx, life context.Context, address string, config *Config) (*link, error) {
-	host, withPort, err := splitAddress(address)
+// dial opens a link that lasts at most as long as the client.
+func dial(ctx context.Context, c *Client, to target) (*link, error) {
+	secure, err := c.config.tls(to.host)
 	if err != nil {
 		return nil, err
 	}
-	secure, err := config.tls(host)
-	if err != nil {
-		return nil, err
-	}
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", withPort)
+	plain, err := (&net.Dialer{Timeout: to.dialLimit}).DialContext(ctx, "tcp", to.socket)
+	conn := plain
 	if err == nil && secure != nil {
-		client := tls.Client(conn, secure)
+		client := tls.Client(plain, secure)
 		if conn, err = client, client.HandshakeContext(ctx); err != nil {
-			client.Close()
+			plain.Close()
 		}
 	}
 	if err != nil {
-		return nil, failure(address, err)
+		return nil, failure(to.address, err)
 	}
-	l := &link{address: address, conn: conn, closed: make(chan struct{}),
+	l := &link{target: to, conn: conn, plain: plain, bulk: newBulk(), closed: make(chan struct{}),
 		wake: make(chan struct{}, 1), pending: map[uint64]request{},
 		watchers: map[uint64]func(*notice){}}
-	go l.read()
-	go l.write()
-	go l.checkSilence(life)
+	c.spawn(l.read)
+	c.spawn(l.write)
+	c.spawn(func() { l.checkSilence(c.life) })
 	return l, nil
 }
 
@@ -127,23 +129,45 @@ func (l *link) post(method string, parameters any, done func(*result, *Error)) *
 
 // send is like post, but delivers the reply to a channel.
 func (l *link) send(method string, parameters any) <-chan reply {
+	return l.sendThen(method, parameters, func() {})
+}
+
+// sendThen also calls arrived when the attempt ends, even if its sender no longer waits.
+func (l *link) sendThen(method string, parameters any, arrived func()) <-chan reply {
 	replies := make(chan reply, 1)
-	done := func(r *result, err *Error) { replies <- reply{r, err} }
+	done := func(r *result, err *Error) {
+		arrived()
+		replies <- reply{r, err}
+	}
 	if err := l.post(method, parameters, done); err != nil {
 		done(nil, err)
 	}
 	return replies
 }
 
+// await prefers a reply that has arrived to the end of the context.
 func await(ctx context.Context, replies <-chan reply) (*result, *Error) {
 	select {
 	case r := <-replies:
 		return r.result, r.err
 	case <-ctx.Done():
-		err := interrupted(ctx, "no answer")
-		err.data.MaybeExecuted = true
-		return nil, err
 	}
+	if deadline, has := ctx.Deadline(); has && time.Since(deadline) > lateTimer {
+		timer := time.NewTimer(catchUp)
+		defer timer.Stop()
+		select {
+		case r := <-replies:
+			return r.result, r.err
+		case <-timer.C:
+		}
+	}
+	if len(replies) > 0 {
+		r := <-replies
+		return r.result, r.err
+	}
+	err := interrupted(ctx, "no answer")
+	err.data.MaybeExecuted = true
+	return nil, err
 }
 
 func (l *link) isOpen() bool {
@@ -162,7 +186,7 @@ func (l *link) close(reason *Error) *Error {
 	if l.reason == nil {
 		l.reason = reason
 		close(l.closed)
-		go l.conn.Close() // With TLS, this may block.
+		l.plain.Close()
 	}
 	return l.reason
 }
@@ -174,6 +198,7 @@ func (l *link) drop(why string) *Error {
 func (l *link) write() {
 	var batch []byte
 	timer := time.AfterFunc(0, func() { nudge(l.wake) })
+	defer timer.Stop()
 	for {
 		select {
 		case <-l.closed:
@@ -228,9 +253,8 @@ func (l *link) checkSilence(life context.Context) {
 func (l *link) read() {
 	lines := bufio.NewScanner(l.conn)
 	lines.Buffer(make([]byte, 64*1024), lineMax+1)
-	lines.Split(wholeLines)
+	lines.Split(l.wholeLines)
 	for lines.Scan() {
-		l.heard.Store(true)
 		batch := bytes.Split(lines.Bytes(), []byte("\n"))
 		if len(batch) >= burst {
 			l.mu.Lock()
@@ -275,8 +299,9 @@ func (l *link) decode(line []byte, m *message) error {
 	return json.Unmarshal(line, m)
 }
 
-// wholeLines splits off all complete lines at once.
-func wholeLines(data []byte, _ bool) (advance int, lines []byte, err error) {
+// wholeLines splits off all complete lines at once. An incomplete one is a sign of life too.
+func (l *link) wholeLines(data []byte, _ bool) (advance int, lines []byte, err error) {
+	l.heard.Store(true)
 	if end := bytes.LastIndexByte(data, '\n'); end >= 0 {
 		return end + 1, data[:end], nil
 	}

@@ -24,6 +24,9 @@ func Ephemeral() LockOption { return func(p *lockParams) { p.Ephemeral = true } 
 
 // LockDelay keeps the cell from granting the lock for this long if the holder's lease ends.
 func LockDelay(d time.Duration) LockOption {
+	if d != 0 && d.Milliseconds() == 0 {
+		d = -time.Millisecond // The unit is missing. The cell refuses this, whereas 0 means none.
+	}
 	return func(p *lockParams) { p.LockDelayMS = d.Milliseconds() }
 }
 
@@ -45,7 +48,9 @@ type Lock struct {
 }
 
 // Lock waits for the lock until ctx ends, and creates its file if necessary. The context limits
-// only the wait. Locks aren't reentrant, so goroutines exclude each other as processes do.
+// only the wait. At its deadline, the error is ErrLocked unless the cell is out of reach.
+//
+// Locks aren't reentrant, so goroutines exclude each other as processes do.
 func (c *Client) Lock(ctx context.Context, name string, options ...LockOption) (*Lock, error) {
 	if err := checkText(name); err != nil {
 		return nil, err
@@ -58,6 +63,7 @@ func (c *Client) Lock(ctx context.Context, name string, options ...LockOption) (
 		}
 		k := c.newCall("lock.acquire", l.name, forLocks)
 		l.top, k.params, k.trouble = k.top, encode(p), "the lock wasn't granted"
+		k.waits = p.WaitMS == nil
 		if err := l.acquire(ctx, k); err != nil {
 			return nil, err
 		}
@@ -93,7 +99,8 @@ func (l *Lock) Err() error {
 	return l.err
 }
 
-// Context is canceled when the lock is lost or released. Its methods Done and Err read the clock.
+// Context is canceled when the lock is lost or released, and calls under it then fail with
+// ErrLockLost or ErrNotHeld. Its methods Done and Err read the clock.
 // A context that is derived from it follows within 50 ms of the program's running time.
 func (l *Lock) Context() context.Context {
 	l.client.mu.Lock()
@@ -113,6 +120,15 @@ type lockContext struct {
 
 func (c lockContext) Done() <-chan struct{} { _ = c.lock.Err(); return c.Context.Done() }
 func (c lockContext) Err() error            { _ = c.lock.Err(); return c.Context.Err() }
+
+type lockKey struct{}
+
+func (c lockContext) Value(key any) any {
+	if key == (lockKey{}) {
+		return c.lock
+	}
+	return c.Context.Value(key)
+}
 
 // Unlock releases the lock, or returns ErrLockLost if it was lost before. After ErrUnavailable, the
 // client continues to release the lock in the background. Further calls do nothing.
@@ -146,7 +162,11 @@ func (l *Lock) acquire(ctx context.Context, k *call) error {
 	}
 	r, err := k.run(ctx)
 	if err != nil && err.cause != nil && k.lostAttempt {
-		go l.abandon(k)
+		if k.isQueued && err.cause == context.DeadlineExceeded && err.Code == ErrUnavailable.Code {
+			err = &Error{Code: ErrLocked.Code, cause: err.cause, also: ErrUnavailable,
+				Message: l.name + ": the lock wasn't granted in time, because it is in use"}
+		}
+		c.spawn(func() { l.abandon(k) })
 		return err
 	}
 	c.mu.Lock()
@@ -213,10 +233,10 @@ func (l *Lock) giveBack(ctx context.Context) error {
 		ended(err != nil)
 		return nil
 	}
-	go func() {
+	c.spawn(func() {
 		_, err := k.run(c.life)
 		ended(err != nil)
-	}()
+	})
 	return newError(ErrUnavailable, "the cell hasn't confirmed the release of %s yet", l.name)
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	marginMax    = 3 * time.Second // The program's time to stop before the lease really ends.
+	stopTime     = 3 * time.Second // The program's time to stop before the lease really ends.
 	ackRangesMax = 16
 	window       = 128 // Attempts in flight. The cell stores at most 256 unacknowledged outcomes.
 )
@@ -36,6 +36,7 @@ type session struct {
 
 	lease       time.Duration
 	safeUntil   time.Duration // Until when the program may rely on the session's locks.
+	leaseUntil  time.Duration // Until when the cell is certain to have the session.
 	keepAliveAt time.Duration
 	endReason   string // Why the client no longer renews the session.
 
@@ -84,10 +85,10 @@ func (c *cell) open(ctx context.Context, l *link, p purpose) (*session, *Error) 
 
 func (s *session) renew(sentAt time.Duration, leaseMS int64) {
 	s.lease = time.Duration(leaseMS) * time.Millisecond
-	drift := s.lease / 100
-	if until := sentAt + s.lease - drift - least(s.lease/4, marginMax); until > s.safeUntil {
-		s.safeUntil = until
-	}
+	// A sixth of the lease covers a time daemon, which can slow the clock by up to a tenth.
+	drift, margin := s.lease/100, most(least(s.lease/4, stopTime), s.lease/6)
+	s.leaseUntil = most(s.leaseUntil, sentAt+s.lease-drift)
+	s.safeUntil = most(s.safeUntil, sentAt+s.lease-drift-margin)
 	s.keepAliveAt = least(s.keepAliveAt, sentAt+s.lease/3) // The lease may have shrunk.
 }
 

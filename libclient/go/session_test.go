@@ -47,7 +47,7 @@ func TestAcknowledgementsCoverExactlyTheFinishedNumbers(t *testing.T) {
 }
 
 func TestLocksEndBeforeTheLease(t *testing.T) {
-	for leaseMS, safeMS := range map[int64]int64{1000: 740, 12000: 8880, 60000: 56400} {
+	for leaseMS, safeMS := range map[int64]int64{1000: 740, 12000: 8880, 60000: 49400} {
 		var s session
 		s.renew(time.Hour, leaseMS)
 		s.renew(0, leaseMS) // The late reply to an earlier KeepAlive.

@@ -34,3 +34,5 @@ func least(a, b time.Duration) time.Duration {
 	}
 	return b
 }
+
+func most(a, b time.Duration) time.Duration { return a + b - least(a, b) }

@@ -46,6 +46,10 @@ func newOp(p opParams, options []WriteOption) Op {
 	for _, option := range options {
 		option(&p)
 	}
+	if p.isAmbiguous {
+		return Op{p, newError(ErrInvalid, "a write takes one IfHeld and one IfGeneration; "+
+			"for more conditions, use Commit")}
+	}
 	if p.IfHeld != nil {
 		return Op{p, checkText(p.Name, *p.IfHeld)}
 	}

@@ -4,10 +4,14 @@ package lockd
 
 import (
 	"context"
+	"math"
 	"sync"
 )
 
-const queueMax = 4096 // A watch with this many unread events pauses, and resumes later.
+const (
+	queueMax    = 4096 // A watch with this many unread events pauses, and resumes later.
+	anyRevision = math.MaxUint64
+)
 
 var eventKinds = []string{
 	"created", "written", "deleted", "acl_changed", "granted", "released", "contended", "gap"}
@@ -44,7 +48,7 @@ func (s *Stream[T]) Err() error { return s.err }
 func stream[T any](ctx context.Context, w *watch, next func() (T, error)) *Stream[T] {
 	values := make(chan T)
 	s := &Stream[T]{C: values}
-	go func() {
+	w.client.spawn(func() {
 		defer close(values)
 		defer w.close()
 		for s.err == nil {
@@ -60,7 +64,7 @@ func stream[T any](ctx context.Context, w *watch, next func() (T, error)) *Strea
 				s.err = ErrClosed
 			}
 		}
-	}()
+	})
 	return s
 }
 
@@ -73,6 +77,13 @@ func (c *Client) Watch(ctx context.Context, name string, o WatchOptions) (*Strea
 	return stream(ctx, w, func() (Event, error) { return w.next(ctx) }), nil
 }
 
+// A change is an event with what only a mirror needs.
+type change struct {
+	Event
+	isDir bool
+	size  int
+}
+
 type watch struct {
 	client *Client
 	name   string
@@ -80,7 +91,7 @@ type watch struct {
 
 	mu      sync.Mutex
 	options WatchOptions // With the latest cursor.
-	queue   []Event
+	queue   []change
 	link    *link // Where the watch is set or requested.
 	number  uint64
 	isSet   bool
@@ -138,30 +149,70 @@ func (w *watch) attach(l *link) any {
 	return object{"watches": []object{p}}
 }
 
-func (w *watch) next(ctx context.Context) (Event, error) {
-	for {
-		w.mu.Lock()
-		l, queue := w.link, w.queue
-		if len(queue) > 0 {
-			w.queue = queue[1:]
-		}
-		w.mu.Unlock()
-		switch {
-		case len(queue) > 0:
-			return queue[0], nil
-		case l == nil || !l.isOpen():
-			if err := w.add(ctx); err != nil {
-				return Event{}, err
-			}
+// ensure sets the watch again if necessary, and returns its link. That is nil if the watch has
+// paused again at once.
+func (w *watch) ensure(ctx context.Context) (*link, error) {
+	l := w.current()
+	if l != nil && l.isOpen() {
+		return l, nil
+	}
+	err := w.add(ctx)
+	return w.current(), err
+}
+
+func (w *watch) current() *link {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.link
+}
+
+// wait returns when the queue has an event.
+func (w *watch) wait(ctx context.Context) error {
+	for w.isEmpty() {
+		l, err := w.ensure(ctx)
+		if err != nil {
+			return err
+		} else if l == nil {
 			continue
 		}
 		select {
 		case <-w.wake:
 		case <-l.closed:
 		case <-ctx.Done():
-			return Event{}, interrupted(ctx, "the watch has ended")
+			return interrupted(ctx, "the watch has ended")
 		}
 	}
+	return nil
+}
+
+func (w *watch) isEmpty() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.queue) == 0
+}
+
+func (w *watch) next(ctx context.Context) (Event, error) {
+	if err := w.wait(ctx); err != nil {
+		return Event{}, err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	first := w.queue[0]
+	w.queue = w.queue[1:]
+	return first.Event, nil
+}
+
+// take returns the queued events up to a revision, and the link on which the watch is set.
+func (w *watch) take(revision uint64) ([]change, *link) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	count := 0
+	for count < len(w.queue) && w.queue[count].Revision <= revision {
+		count++
+	}
+	taken := w.queue[:count:count]
+	w.queue = w.queue[count:]
+	return taken, w.link
 }
 
 func (w *watch) close() {
@@ -187,7 +238,8 @@ func (w *watch) receive(n *notice) {
 			w.options.Cursor = e.Cursor
 		}
 		if contains(eventKinds, e.Kind) {
-			w.queue = append(w.queue, Event{e.Kind, e.Name, e.Revision, e.Cursor, e.bytes()})
+			event := Event{e.Kind, e.Name, e.Revision, e.Cursor, e.bytes()}
+			w.queue = append(w.queue, change{event, e.NodeKind == "directory", e.Size})
 		}
 	case w.isSet && n.Cursor != "":
 		w.options.Cursor = n.Cursor

@@ -36,6 +36,13 @@ type opParams struct {
 	IfGeneration *int64  `json:"if_generation,omitempty"`
 	IfHeld       *string `json:"if_held,omitempty"`
 	TTLMS        int64   `json:"ttl_ms,omitempty"`
+
+	isAmbiguous bool
+}
+
+type wireEntry struct {
+	Name string
+	Stat *wireStat // Is nil if the client may not read the node.
 }
 
 type txnParams struct {
@@ -79,7 +86,7 @@ type result struct {
 	Succeeded  bool
 	Results    []*result
 	More       bool
-	Entries    []struct{ Name string }
+	Entries    []wireEntry
 	GroupEpoch uint64 `json:"group_epoch"`
 	Cell       string
 	CellID     string `json:"cell_id"`
@@ -122,7 +129,9 @@ type notice struct {
 	Cursor string
 	Event  *struct {
 		Kind, Name, Cursor string
+		NodeKind           string `json:"node_kind"`
 		Revision           uint64
+		Size               int
 		wireContent
 	}
 }
