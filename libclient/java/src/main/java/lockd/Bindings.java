@@ -37,11 +37,11 @@ final class Bindings {
     Cell cell = engine.cellOf(reply, "bind");
     Session partner = cell == null ? null : cell.live(Session.Purpose.LOCKS);
     if (cell != null && partner == null) {
-      cell.open(Session.Purpose.LOCKS).thenRunAsync(() -> {
+      cell.open(Session.Purpose.LOCKS).thenRun(() -> engine.background(() -> {
         synchronized (engine) {
           update(session, reply);
         }
-      }, engine.threads);
+      }));
     }
     // The locks must not depend on a partner whose lease may end soon.
     boolean isFit = partner != null && partner.isSafe(Clock.now() + partner.leaseMs / 3);

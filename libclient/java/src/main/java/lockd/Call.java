@@ -16,6 +16,7 @@ final class Call {
   private static final long PAUSE_MS_MAX = 250;
   private static final int HOPS_AT_ONCE = 2;
   private static final long WAITING_MS = 20; // An acquire without a reply then leaves the window.
+  private static final long PROBE_MS = 500; // A master that doesn't answer by then is silent.
 
   final JsonObject params;
   /** Runs under the engine's monitor, just before each attempt. */
@@ -26,19 +27,26 @@ final class Call {
   long number;
   /** An attempt has ended without an outcome, and may take effect. */
   boolean hasLostAttempt;
+  /** When the wait of an acquire ends. The deadline is later, so that the refusal can arrive. */
+  long waitUntil = Clock.NEVER;
 
   private final Engine engine;
   private final String method;
+  private final String name;
   private final String top;
   private final Session.Purpose purpose; // Is null unless the request is a command.
   private boolean pinned;
   private Cell cell;
   private CompletableFuture<JsonObject> awaited; // The reply to a command's current attempt.
   private String trouble = "no answer";
+  private CompletableFuture<JsonObject> probe;
+  private long probedAt;
+  private boolean isSilent; // The last look at the master has found none, or no answer.
 
   Call(Engine engine, String method, String name, Session.Purpose purpose, JsonObject params) {
     this.engine = engine;
     this.method = method;
+    this.name = name;
     this.top = Names.top(name);
     this.purpose = purpose;
     this.params = params;
@@ -64,11 +72,50 @@ final class Call {
   }
 
   LockdException timeout() {
-    if (method.equals("lock.acquire") && hasLostAttempt && awaited != null) {
+    if (method.equals("lock.acquire") && hasLostAttempt && awaited != null && !isSilent) {
       // A new master counts wait_ms again from the start, so its refusal would come too late.
-      return new LockdException("locked", "the lock wasn't granted in time");
+      return new LockdException("locked", name + ": the lock wasn't granted in time");
     }
     return new LockdException(LockdException.UNAVAILABLE, method + " has timed out: " + trouble);
+  }
+
+  /** Like run(), but exceeds waitUntil only while the master answers. */
+  JsonObject runAcquire(long deadline) throws InterruptedException, TimeoutException {
+    long until = waitUntil == Clock.NEVER ? deadline
+        : waitUntil - Math.min(Math.max(0, waitUntil - Clock.now()) / 4 * 3, PROBE_MS);
+    while (true) {
+      try {
+        return run(until);
+      } catch (TimeoutException e) {
+        boolean isProlonged = hasLostAttempt && awaited != null && probe != null && probe.isDone();
+        probe();
+        long now = Clock.now();
+        if (now >= deadline || now >= waitUntil && (isSilent || isProlonged)) {
+          throw e;
+        }
+        until = now < waitUntil ? waitUntil : Math.min(probedAt + PROBE_MS, deadline);
+      }
+    }
+  }
+
+  private void probe() {
+    synchronized (engine) {
+      isSilent = cell == null || !cell.isConnected();
+      if (!isSilent && (probe == null || probe.isDone())) {
+        probe = cell.link.send("cell.status", new JsonObject());
+        probedAt = Clock.now();
+      }
+      isSilent = isSilent || Clock.now() >= probedAt + PROBE_MS;
+    }
+  }
+
+  /** Runs the call to its end, which the client's end brings about too. */
+  JsonObject finish() {
+    try {
+      return runUninterruptibly(Clock.NEVER);
+    } catch (TimeoutException e) {
+      throw new IllegalStateException(e);
+    }
   }
 
   /** Like run(), but leaves an interrupt for later. */
@@ -160,10 +207,23 @@ final class Call {
       }
       session = Link.await(opened, deadline);
     }
-    enter(session.window, deadline);
-    boolean inWindow = true;
+    long size = method.startsWith("lock.") ? 0 : Json.size(params);
+    Bulk.Turn turn = size < Bulk.BYTES ? null : link.bulk.enter(size);
+    boolean inWindow = false;
     try {
-      awaited = send(link);
+      try {
+        if (turn != null) {
+          Link.await(turn, deadline);
+        }
+        enter(session.window, deadline);
+        inWindow = true;
+        awaited = send(link);
+      } finally {
+        if (turn != null) {
+          (awaited != null ? awaited : CompletableFuture.completedFuture(null))
+              .whenComplete((result, error) -> link.bulk.leave(turn));
+        }
+      }
       if (method.equals("lock.acquire")) {
         try {
           return outcome(Math.min(Clock.now() + WAITING_MS, deadline));
@@ -224,6 +284,10 @@ final class Call {
     StringBuilder stamp = null;
     synchronized (engine) {
       checkWanted();
+      if (session != null && !pinned && !hasLostAttempt && Clock.now() >= session.leaseUntil) {
+        // If the session has expired, a lost reply would leave the outcome unknown for good.
+        throw LockdException.retryable("the cell hasn't renewed the session", false);
+      }
       before.accept(link);
       if (purpose != null) {
         number = number != 0 ? number : session.takeNumber();
@@ -260,7 +324,7 @@ final class Call {
       waitMs = failures < HOPS_AT_ONCE ? 0 : waitMs;
     } else if (!error.retry().equals("same")) {
       dropNumber();
-      throw explain(error);
+      throw explain(isTransaction ? error : error.about(name)); // The cell names the operation.
     } else if (error.data.has("index") && !hasLostAttempt && !isTransaction) {
       dropNumber(); // A paused command would hold up the session's later commands.
     }

@@ -22,6 +22,7 @@ final class Cell {
   private static final int DIRECT_MS = 300; // For the master's own address, if forwarding works.
   private static final int ROUND_PAUSE_MS = 50;
   private static final int ROUND_PAUSE_MS_MAX = 500;
+  private static final int STALE_MS = 10_000; // How long a master of an older epoch is refused.
 
   /** A link that leads to the right master, or else an error. The status may be null. */
   private record Greeting(Link link, JsonObject status, LockdException error) {}
@@ -39,11 +40,14 @@ final class Cell {
   private long epoch;
   private CompletableFuture<Link> round;
   private int failedRounds;
+  private long staleUntil; // Is 0 unless the search has met an older master.
+  private final Hosts hosts;
 
   Cell(Engine engine, List<String> given, String id) {
     this.engine = engine;
     this.given = given;
     this.id = id;
+    hosts = new Hosts(engine);
   }
 
   boolean isConnected() {
@@ -55,16 +59,27 @@ final class Cell {
     if (isConnected()) {
       return CompletableFuture.completedFuture(link);
     }
+    if (engine.stopped) {
+      return CompletableFuture.failedFuture(LockdException.retryable("closed", false));
+    }
     if (round == null) {
       Set<String> addresses = new LinkedHashSet<>(given);
       addresses.addAll(learned);
-      if (link != null && addresses.remove(link.address)) {
-        addresses.add(link.address); // The replica that has just failed may be silent.
+      if (link != null && addresses.remove(link.target.address())) {
+        addresses.add(link.target.address()); // The replica that has just failed may be silent.
       }
-      round = new CompletableFuture<>();
-      engine.background(() -> tryAll(addresses));
+      CompletableFuture<Link> next = new CompletableFuture<>();
+      engine.background(() -> tryAll(addresses, next));
+      round = next;
     }
     return round;
+  }
+
+  /** Call when the client's threads stop. */
+  void abortRound() {
+    if (round != null) {
+      round.completeExceptionally(LockdException.retryable("closed", false));
+    }
   }
 
   /** The session for this purpose, or null. */
@@ -89,35 +104,59 @@ final class Cell {
     return sessions.get(purpose);
   }
 
-  private void tryAll(Set<String> addresses) throws InterruptedException {
+  /** Begins again after an error, which may have come after the link was adopted. */
+  private void tryAll(Set<String> addresses, CompletableFuture<Link> own)
+      throws InterruptedException {
+    synchronized (engine) {
+      if (round != own) {
+        own.completeExceptionally(LockdException.retryable("the search has failed", false));
+        return;
+      }
+    }
     if (failedRounds > 0) {
       Clock.pause(Clock.backoff(ROUND_PAUSE_MS, ROUND_PAUSE_MS_MAX, failedRounds), Clock.NEVER);
     }
-    List<String> troubles = new ArrayList<>();
-    String code = LockdException.DENIED;
+    List<LockdException> errors = new ArrayList<>();
     for (String address : addresses) {
-      Greeting greeting = tryAddress(address);
-      if (greeting.link() != null) {
-        endRound(greeting).complete(greeting.link());
-        return;
+      for (Hosts.Target target : resolve(address, Hosts.LOOKUP_MS, errors)) {
+        Greeting greeting = tryTarget(target);
+        if (greeting.link() != null) {
+          endRound(greeting);
+          own.complete(greeting.link());
+          return;
+        }
+        errors.add(greeting.error());
       }
-      troubles.add(greeting.error().getMessage());
-      code = greeting.error().is(LockdException.UNAVAILABLE) ? LockdException.UNAVAILABLE : code;
     }
+    List<String> troubles = errors.stream().map(Throwable::getMessage).distinct().toList();
+    final String code = errors.stream().anyMatch(error -> error.is(LockdException.UNAVAILABLE))
+        ? LockdException.UNAVAILABLE : LockdException.DENIED;
     String message = "no master is reachable: " + String.join("; ", troubles);
     if (failedRounds == 0 && !engine.closed) {
       engine.background(() -> Engine.log(message)); // A slow logger must not delay the search.
     }
-    JsonObject advice = Json.of("retry", "same");
-    endRound(null).completeExceptionally(new LockdException(code, message, advice));
+    endRound(null);
+    own.completeExceptionally(new LockdException(code, message, Json.of("retry", "same")));
   }
 
-  private CompletableFuture<Link> endRound(Greeting success) {
+  private List<Hosts.Target> resolve(String address, int limitMs, List<LockdException> errors)
+      throws InterruptedException {
+    try {
+      return hosts.resolve(address, limitMs, link, failedRounds == 0);
+    } catch (LockdException e) {
+      errors.add(e);
+      return List.of();
+    }
+  }
+
+  private void endRound(Greeting success) {
     synchronized (engine) {
+      round = null;
       failedRounds = success == null ? failedRounds + 1 : 0;
       if (success != null) {
         link = success.link();
         link.established = true;
+        staleUntil = 0;
         name = Json.text(success.status(), "cell");
         id = Json.text(success.status(), "cell_id");
         epoch = Json.number(success.status(), "epoch");
@@ -126,35 +165,39 @@ final class Cell {
             .filter(address -> !address.isEmpty() && !engine.onlyGiven).toList();
         engine.connected(this);
       }
-      CompletableFuture<Link> ended = round;
-      round = null;
-      return ended;
     }
   }
 
   /** Greets the master that the replica leads to, preferably at its own address. */
-  private Greeting tryAddress(String address) throws InterruptedException {
-    Greeting first = greet(address, GREET_MS);
+  private Greeting tryTarget(Hosts.Target target) throws InterruptedException {
+    Greeting first = greet(target, GREET_MS);
     JsonObject status = first.status();
     if (status == null || engine.onlyGiven || !status.has("master")
-        || Json.text(status, "master").equals(address)
+        || Json.text(status, "master").equals(target.address())
         || !status.has("via") && Json.flag(status, "serving")) {
       return first;
     }
-    Greeting direct =
-        greet(Json.text(status, "master"), first.link() != null ? DIRECT_MS : GREET_MS);
-    if (direct.link() != null && first.link() != null) {
-      first.link().drop("replaced");
+    int limitMs = first.link() != null ? DIRECT_MS : GREET_MS;
+    for (Hosts.Target master : resolve(Json.text(status, "master"),
+        Math.min(limitMs, Hosts.LOOKUP_MS), new ArrayList<>())) {
+      Greeting direct = greet(master, limitMs);
+      if (direct.link() != null) {
+        if (first.link() != null) {
+          first.link().drop("replaced");
+        }
+        return direct;
+      }
     }
-    return direct.link() != null ? direct : first;
+    return first;
   }
 
-  private Greeting greet(String address, int limitMs) throws InterruptedException {
-    Link to;
+  private Greeting greet(Hosts.Target target, int limitMs) throws InterruptedException {
+    Link to = new Link(target);
     String credential;
     try {
       credential = Identity.credential(engine.settings);
-      to = new Link(address, engine.settings, limitMs, engine.threads);
+      engine.track(to);
+      to.connect(engine.settings, limitMs, engine.threads);
     } catch (LockdException e) {
       return new Greeting(null, null, e);
     }
@@ -181,6 +224,9 @@ final class Cell {
       return new Greeting(null, null, to.drop("no answer"));
     } catch (RuntimeException e) {
       return new Greeting(null, null, to.drop("its status is malformed"));
+    } catch (InterruptedException | Error e) {
+      to.drop("interrupted");
+      throw e;
     }
   }
 
@@ -193,7 +239,11 @@ final class Cell {
     if (!Json.flag(status, "serving")) {
       return "it isn't the master, and can't forward to one";
     }
-    boolean isStale = Json.number(status, "epoch") < epoch;
-    return isStale ? "its master is older than one already seen" : null;
+    if (Json.number(status, "epoch") >= epoch || !Json.text(status, "cell_id").equals(id)) {
+      return null;
+    }
+    // If no other master appears, the cell has gone back to an old copy of its store.
+    staleUntil = staleUntil != 0 ? staleUntil : Clock.now() + STALE_MS;
+    return Clock.now() < staleUntil ? "its master is older than one already seen" : null;
   }
 }

@@ -4,18 +4,13 @@ package lockd;
 
 import com.google.gson.JsonObject;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Executor;
-import java.util.concurrent.SynchronousQueue;
-import java.util.concurrent.ThreadFactory;
-import java.util.concurrent.ThreadPoolExecutor;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.TimeoutException;
+import java.util.function.Consumer;
 
 /**
  * Keeps the client's sessions alive in all its cells, and ends locks with their leases. Its monitor
@@ -28,24 +23,24 @@ final class Engine {
   private static final long BOUND_KEEPALIVE_MS = 250; // A binding should end soon after the move.
   private static final long IDLE_CLOSE_MS = 1000; // A session without locks may as well expire.
   private static final int ROUTES_MAX = 10_000;
-
-  /** Work for a background thread, which nothing interrupts. */
-  interface Task {
-    void run() throws InterruptedException, TimeoutException;
-  }
+  private static final long JOIN_MS = 1000; // A lookup or a callback may keep its thread longer.
+  private static final Consumer<HeldLock> STOP_IF_UNSAFE = HeldLock::stopIfUnsafe;
 
   final Settings settings;
   final boolean onlyGiven;
-  final Executor threads = pool("lockd");
-  /** Runs the program's code, whose threads may be interrupted later by interruptOnLoss(). */
-  final Executor callbacks = pool("lockd-callback");
-  final Set<Session> sessions = new HashSet<>();
-  /** The locks that the client holds or awaits. */
-  final Set<HeldLock> locks = new HashSet<>();
+  final Threads threads = new Threads("lockd");
+  final Reporter reporter = new Reporter(this);
+  final UnusedRequests unusedRequests = new UnusedRequests();
+  final List<Session> sessions = new ArrayList<>();
+  /** The locks that the client holds or awaits. Its forEach() needs no memory. */
+  final Set<HeldLock> locks = Collections.newSetFromMap(new HashMap<>());
   final Bindings bindings = new Bindings(this);
   long lastHandle;
   volatile boolean closed;
-  private boolean stopped;
+  boolean stopped;
+  /** A lock may be lost, or its sessions may not have been given up yet. */
+  boolean mustCheckLocks;
+  private final List<Link> links = new ArrayList<>(); // Until all their requests have ended.
   private final List<Cell> cells = new ArrayList<>(); // The first has the configured endpoints.
   private final Map<String, Cell> routes = new HashMap<>();
   private Cell home; // The cell to ask first about an unknown name.
@@ -55,26 +50,28 @@ final class Engine {
     onlyGiven = settings.isOnlyGiven();
     home = new Cell(this, settings.addresses(), "");
     cells.add(home);
-    background(() -> {
-      while (tick()) {
-        Thread.sleep(TICK_MS);
-      }
-    });
+    threads.start(this::keepTime);
   }
 
+  /** Survives a logger that fails. */
   static void log(String message) {
-    System.getLogger("lockd").log(System.Logger.Level.WARNING, message);
+    try {
+      System.getLogger("lockd").log(System.Logger.Level.WARNING, message);
+    } catch (RuntimeException | LinkageError expected) {
+      // There is no other place for the message.
+    }
   }
 
-  /** The task's failure needs no reaction. */
-  CompletableFuture<Void> background(Task task) {
-    return CompletableFuture.runAsync(() -> {
-      try {
-        task.run();
-      } catch (LockdException | InterruptedException | TimeoutException e) {
-        System.getLogger("lockd").log(System.Logger.Level.DEBUG, e);
-      }
-    }, threads);
+  void background(Threads.Task task) {
+    threads.submit(task);
+  }
+
+  /** Lets the timer supervise a new link. */
+  synchronized void track(Link link) {
+    links.add(link);
+    if (stopped) {
+      link.drop("closed");
+    }
   }
 
   Cell route(String top) {
@@ -118,9 +115,6 @@ final class Engine {
 
   /** Call when the cell has a new link, before any request uses it. */
   void connected(Cell cell) {
-    if (stopped) {
-      cell.link.drop("closed");
-    }
     List.copyOf(sessions).stream().filter(each -> each.cell == cell).forEach(this::keepAlive);
   }
 
@@ -131,6 +125,7 @@ final class Engine {
   void end(Session session, String reason) {
     if (session.endReason == null) {
       session.endReason = reason;
+      mustCheckLocks = true;
       sessions.remove(session);
       heldIn(session).forEach(lock -> lock.lose(reason));
     }
@@ -139,53 +134,116 @@ final class Engine {
   /** An operator who ends a session means the client's sessions in all cells. */
   void expired(Session session, LockdException error) {
     boolean all = Json.flag(error.data, "ending") && session.endReason == null;
-    List.copyOf(all ? sessions : Set.of(session))
+    List.copyOf(all ? sessions : List.of(session))
         .forEach(each -> end(each, "the cell has ended the session"));
   }
 
   /** Doesn't need the monitor. */
   void close() {
-    List<CompletableFuture<Void>> closing = new ArrayList<>();
+    Map<CompletableFuture<Void>, Long> closing = new HashMap<>();
     synchronized (this) {
       if (closed) {
         return;
       }
       closed = true;
-      List.copyOf(locks).forEach(lock -> lock.stop("the client was closed"));
+      locks.forEach(lock -> lock.stop("the client was closed"));
       for (Session session : sessions) {
         boolean isUsed = locks.stream().anyMatch(lock -> lock.sessions.contains(session));
         long deadline = !isUsed ? Clock.now() + IDLE_CLOSE_MS
             : Math.min(Clock.after(settings.timeout), Clock.now() + session.leaseMs);
-        closing.add(background(() -> new Call(session, "session.close", Json.of()).run(deadline)));
+        closing.put(close(session, deadline), deadline);
       }
     }
-    closing.forEach(CompletableFuture::join);
+    closing.forEach(Threads::awaitUninterruptibly);
     synchronized (this) {
       stopped = true;
-      cells.stream().filter(Cell::isConnected).forEach(cell -> cell.link.drop("closed"));
+      List.copyOf(links).forEach(Link::end);
+      cells.forEach(Cell::abortRound);
+    }
+    String warning = unusedRequests.check(/* isClosed= */ true);
+    if (warning != null) {
+      log(warning);
+    }
+    joinThreads();
+  }
+
+  private CompletableFuture<Void> close(Session session, long deadline) {
+    CompletableFuture<Void> ended = new CompletableFuture<>();
+    background(() -> {
+      try {
+        new Call(session, "session.close", Json.of()).run(deadline);
+      } finally {
+        ended.complete(null);
+      }
+    });
+    return ended;
+  }
+
+  private void joinThreads() {
+    long deadline = Clock.now() + JOIN_MS;
+    boolean interrupted = Thread.interrupted();
+    threads.stop();
+    try {
+      reporter.stop(deadline);
+      threads.join(deadline);
+    } catch (InterruptedException e) {
+      interrupted = true;
+    }
+    if (interrupted) {
+      Thread.currentThread().interrupt();
     }
   }
 
-  /** Has only daemon threads, which end a second after their last task. */
-  private static Executor pool(String name) {
-    ThreadFactory daemons = task -> {
-      Thread thread = new Thread(task, name);
-      thread.setDaemon(true);
-      return thread;
-    };
-    return new ThreadPoolExecutor(
-        0, Integer.MAX_VALUE, 1, TimeUnit.SECONDS, new SynchronousQueue<>(), daemons);
+  synchronized boolean isConnected() {
+    return !closed && cells.stream().anyMatch(Cell::isConnected);
   }
 
   private List<HeldLock> heldIn(Session session) {
     return locks.stream().filter(lock -> lock.held && lock.sessions.contains(session)).toList();
   }
 
-  private synchronized boolean tick() {
+  /** The timer's thread, which only the client's end may stop. */
+  private void keepTime() {
+    while (true) {
+      try {
+        synchronized (this) {
+          if (stopped) {
+            return;
+          }
+          stopUnsafeLocks();
+          tick();
+        }
+        threads.startDeferred();
+        reporter.callbacks.startDeferred();
+        String warning = unusedRequests.check(/* isClosed= */ false);
+        if (warning != null) {
+          background(() -> log(warning));
+        }
+      } catch (RuntimeException | Error expected) {
+        // The next tick repeats what is still necessary.
+      }
+      Threads.rest(TICK_MS);
+    }
+  }
+
+  /** Allocates no memory, so that the holders learn of a loss even if the heap stays full. */
+  private void stopUnsafeLocks() {
+    for (int i = 0; i < sessions.size(); i++) {
+      mustCheckLocks |= !sessions.get(i).isSafe(Clock.now());
+    }
+    if (mustCheckLocks) {
+      locks.forEach(STOP_IF_UNSAFE);
+    }
+  }
+
+  private void tick() {
+    if (mustCheckLocks) {
+      List.copyOf(locks).forEach(HeldLock::forgetIfLost);
+      mustCheckLocks = false;
+    }
     for (Session session : List.copyOf(sessions)) {
       long now = Clock.now();
-      if (stopped || now >= session.safeUntil + GRACE_MS
-          || now >= session.safeUntil && !heldIn(session).isEmpty()) {
+      if (now >= session.safeUntil + GRACE_MS) {
         end(session, LEASE_OVER);
       } else if (!session.cell.isConnected()) {
         session.cell.connect();
@@ -193,9 +251,11 @@ final class Engine {
         keepAlive(session);
       }
     }
-    cells.stream().filter(Cell::isConnected).forEach(cell -> cell.link.tick());
+    if (home.link != null && !closed) { // Keeps isConnected() true in an idle client.
+      home.connect();
+    }
+    List.copyOf(links).stream().filter(link -> !link.tick()).forEach(links::remove);
     bindings.locate();
-    return !stopped;
   }
 
   private void keepAlive(Session session) {
@@ -213,7 +273,8 @@ final class Engine {
       if (sentAt > session.boundAt) { // An earlier request can't know the present binding.
         bindings.update(session, result);
       }
-    } else if (error instanceof LockdException e && e.is(LockdException.EXPIRED)) {
+    } else if (error instanceof LockdException e
+        && e.is(LockdException.EXPIRED, LockdException.DENIED)) {
       expired(session, e);
     } else {
       session.keepAliveAt = Math.min(session.keepAliveAt, Clock.now() + BOUND_KEEPALIVE_MS);

@@ -3,42 +3,50 @@
 package lockd;
 
 import com.google.gson.JsonObject;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeoutException;
+import java.util.stream.Stream;
 
 /**
  * One grant of a lock. Once it has been lost or released, it stays so. Any thread may use it.
  */
 public final class HeldLock implements AutoCloseable {
   private static final String UNKNOWN = "the outcome of an acquire is unknown";
+  private static final String RELEASE_FAILED = "a release has failed";
+  /** The locks whose loss interrupts this thread. */
+  private static final ThreadLocal<List<HeldLock>> ARMED = ThreadLocal.withInitial(ArrayList::new);
 
   // The engine's monitor guards the fields.
   final String top;
   /** The sessions that may have the lock. There are several only around a move in a group. */
   List<Session> sessions = List.of();
   boolean held;
-  /** The thread to interrupt at a loss, or null. */
-  Thread holder;
+  HeldLock nextUnreported;
   private final Engine engine;
   private final String name;
+  private Thread holder; // The thread to interrupt at a loss, or null.
   private long handle;
   private long token;
   private String sequencer;
-  private String lossMessage;
-  private boolean released;
-  private final CompletableFuture<String> lost = new CompletableFuture<>() {
+  private volatile String lossReason;
+  private volatile boolean released;
+  private volatile Loss[] losses = {};
+
+  private final class Loss extends CompletableFuture<String> {
     @Override
     public boolean isDone() {
-      synchronized (engine) {
-        if (isValid() || lossMessage == null) {
-          return super.isDone();
-        }
+      if (!isValid() && lossReason != null) {
+        complete(lossMessage());
       }
-      complete(lossMessage);
-      return true;
+      return super.isDone();
     }
-  };
+
+    boolean hasEnded() {
+      return super.isDone();
+    }
+  }
 
   HeldLock(Engine engine, String name) {
     this.engine = engine;
@@ -69,17 +77,31 @@ public final class HeldLock implements AutoCloseable {
   /** Throws "lock_lost", or after a release "not_held", unless the lock is valid. */
   public void check() {
     if (!isValid()) {
-      throw lossMessage != null ? new LockdException(LockdException.LOCK_LOST, lossMessage)
+      throw lossReason != null ? new LockdException(LockdException.LOCK_LOST, lossMessage())
           : new LockdException("not_held", "the lock " + name + " was released");
     }
   }
 
   /**
    * Completes with the reason if the lock is lost, and never after a release. Its isDone() also
-   * reads the clock. All callers share this future, so use cancel() or orTimeout() only on a copy.
+   * reads the clock. Canceling the future doesn't affect those that were in use before this call.
    */
   public CompletableFuture<String> lost() {
-    return lost;
+    synchronized (engine) {
+      Loss last = losses.length == 0 ? null : losses[losses.length - 1];
+      if (last != null && !last.hasEnded() && last.getNumberOfDependents() == 0) {
+        return last;
+      }
+      Loss loss = new Loss();
+      if (lossReason != null) {
+        loss.complete(lossMessage());
+      } else if (held) {
+        engine.reporter.prepare();
+        losses = Stream.concat(Stream.of(losses).filter(old -> !old.hasEnded()), Stream.of(loss))
+            .toArray(Loss[]::new);
+      }
+      return loss;
+    }
   }
 
   /**
@@ -91,7 +113,15 @@ public final class HeldLock implements AutoCloseable {
   @Override
   public void close() {
     if (stopRelying()) {
-      giveBack(Clock.after(engine.settings.timeout));
+      try {
+        giveBack(Clock.after(engine.settings.timeout));
+      } catch (Error e) { // The timer then lets the session expire, which frees the lock.
+        synchronized (engine) {
+          lossReason = RELEASE_FAILED;
+          engine.mustCheckLocks = true;
+        }
+        throw e;
+      }
     }
   }
 
@@ -102,12 +132,56 @@ public final class HeldLock implements AutoCloseable {
         return false;
       }
       released = true;
-      if (!isValid() && holder == Thread.currentThread()) {
-        Thread.interrupted(); // The exception replaces the interrupt that the loss has caused.
+      if (holder == Thread.currentThread()) {
+        ARMED.get().remove(this);
+      }
+      if (!isValid()) {
+        settleInterrupt();
       }
       check();
       held = false;
       return true;
+    }
+  }
+
+  /**
+   * The exception of close() replaces the interrupt that this loss has caused. That interrupt may
+   * also stand for the loss of an outer lock, and the program may have consumed it for this one.
+   */
+  private void settleInterrupt() {
+    if (holder == Thread.currentThread()) {
+      Thread.interrupted();
+    }
+    if (ARMED.get().stream().anyMatch(other -> other.lossReason != null && !other.released)) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /** Makes a loss interrupt this thread. */
+  void arm() {
+    ARMED.get().removeIf(old -> old.released);
+    ARMED.get().add(this);
+    synchronized (engine) {
+      holder = Thread.currentThread();
+      if (!held) {
+        holder.interrupt();
+      }
+    }
+  }
+
+  /** Runs the program's callbacks. */
+  void completeLost() {
+    String message = lossMessage();
+    for (Loss loss : losses) {
+      loss.complete(message);
+    }
+  }
+
+  private String lossMessage() {
+    try {
+      return "the lock ".concat(name).concat(" is lost: ").concat(lossReason);
+    } catch (OutOfMemoryError e) {
+      return lossReason;
     }
   }
 
@@ -128,7 +202,7 @@ public final class HeldLock implements AutoCloseable {
       if (!request(call, deadline)) {
         return false;
       }
-    } catch (InterruptedException e) {
+    } catch (InterruptedException | Error e) {
       engine.background(() -> abandon(call));
       throw e;
     } catch (TimeoutException e) {
@@ -149,7 +223,7 @@ public final class HeldLock implements AutoCloseable {
   /** Returns false if the outcome is unknown. */
   private boolean request(Call call, long deadline) throws InterruptedException, TimeoutException {
     try {
-      JsonObject grant = call.run(deadline);
+      JsonObject grant = call.runAcquire(deadline);
       token = Json.number(grant, "token");
       sequencer = Json.text(grant, "sequencer");
       return true;
@@ -169,7 +243,8 @@ public final class HeldLock implements AutoCloseable {
       engine.background(() -> cancel.run(Clock.NEVER));
     }
     call.isNeedless = () -> !call.hasLostAttempt;
-    if (request(call, Clock.NEVER)) {
+    call.waitUntil = Clock.NEVER;
+    if (token != 0 || request(call, Clock.NEVER)) {
       giveBack(Clock.NEVER);
     }
   }
@@ -186,21 +261,21 @@ public final class HeldLock implements AutoCloseable {
       call.runUninterruptibly(deadline);
       forget(null);
     } catch (TimeoutException e) {
-      Engine.log("the cell hasn't confirmed the release of " + name + " yet");
       engine.background(() -> finishRelease(call, Clock.NEVER));
+      Engine.log("the cell hasn't confirmed the release of " + name + " yet");
     } catch (LockdException e) {
       // The program has already stopped its work, so it doesn't matter how the lock ends.
-      forget("a release has failed");
+      forget(RELEASE_FAILED);
     }
   }
 
   /** With a reason, lets the sessions expire that may have the lock, as nothing else frees it. */
   private void forget(String reason) {
     synchronized (engine) {
-      engine.locks.remove(this);
       if (reason != null) {
         sessions.forEach(session -> engine.end(session, reason));
       }
+      engine.locks.remove(this);
     }
   }
 
@@ -214,29 +289,43 @@ public final class HeldLock implements AutoCloseable {
   }
 
   void lose(String reason) {
-    if (held) {
-      stop(reason);
-      forget(reason);
-      engine.background(() -> Engine.log(lossMessage));
+    stop(reason);
+    forgetIfLost();
+  }
+
+  /** Allocates no memory. */
+  void stopIfUnsafe() {
+    if (held && !isSafe()) {
+      stop(Engine.LEASE_OVER);
     }
   }
 
-  /** Tells the program to stop relying on the lock. */
+  /** Tells the program to stop relying on the lock, and allocates no memory. */
   void stop(String reason) {
     if (held) {
       held = false;
-      lossMessage = "the lock " + name + " is lost: " + reason;
+      lossReason = reason;
+      engine.mustCheckLocks = true;
+      if (losses.length > 0) {
+        engine.reporter.report(this);
+      }
       if (holder != null) {
         holder.interrupt();
       }
-      engine.callbacks.execute(() -> lost.complete(lossMessage));
+    }
+  }
+
+  void forgetIfLost() {
+    if (lossReason != null && !engine.closed && engine.locks.contains(this)) {
+      forget(lossReason);
+      engine.background(() -> Engine.log(lossMessage()));
     }
   }
 
   private boolean isSafe() {
     long now = Clock.now();
-    for (Session session : sessions) {
-      if (!session.isSafe(now)) {
+    for (int i = 0; i < sessions.size(); i++) {
+      if (!sessions.get(i).isSafe(now)) {
         return false;
       }
     }

@@ -6,25 +6,33 @@ import java.io.ByteArrayInputStream;
 import java.io.FileInputStream;
 import java.io.IOException;
 import java.io.InputStream;
+import java.net.Socket;
 import java.nio.charset.StandardCharsets;
 import java.security.GeneralSecurityException;
 import java.security.KeyFactory;
 import java.security.KeyStore;
 import java.security.PrivateKey;
 import java.security.cert.Certificate;
+import java.security.cert.CertificateException;
 import java.security.cert.CertificateFactory;
+import java.security.cert.X509Certificate;
 import java.security.spec.PKCS8EncodedKeySpec;
 import java.util.ArrayList;
 import java.util.Base64;
+import java.util.Collection;
 import java.util.List;
 import java.util.regex.Pattern;
 import javax.net.ssl.KeyManagerFactory;
 import javax.net.ssl.SSLContext;
+import javax.net.ssl.SSLException;
+import javax.net.ssl.SSLParameters;
+import javax.net.ssl.SSLSocket;
 import javax.net.ssl.TrustManagerFactory;
 
-/** Reads the files for TLS, and the credential. */
+/** Reads the files for TLS and the credential, and checks the name of a replica. */
 final class Identity {
   private static final char[] NO_PASSWORD = {};
+  private static final int DNS_NAME = 2; // The type of such an alternative name.
 
   private Identity() {}
 
@@ -65,6 +73,36 @@ final class Identity {
       return context;
     } catch (GeneralSecurityException | IOException | IllegalArgumentException e) {
       throw LockdException.invalid("LOCKD_CA, LOCKD_CERT or LOCKD_KEY is unusable: " + e);
+    }
+  }
+
+  /** Makes the handshake, and checks that the replica's certificate has this name. */
+  static Socket secure(SSLContext tls, Socket plain, String name) throws IOException {
+    SSLSocket socket =
+        (SSLSocket) tls.getSocketFactory().createSocket(plain, name, plain.getPort(), true);
+    boolean isUsual = !name.contains("_"); // Java's own check refuses all other names.
+    SSLParameters parameters = socket.getSSLParameters();
+    parameters.setEndpointIdentificationAlgorithm(isUsual ? "HTTPS" : null);
+    socket.setSSLParameters(parameters);
+    socket.startHandshake();
+    try {
+      if (!isUsual) {
+        checkName((X509Certificate) socket.getSession().getPeerCertificates()[0], name);
+      }
+    } catch (CertificateException e) {
+      throw new SSLException(e.getMessage(), e);
+    }
+    return socket;
+  }
+
+  private static void checkName(X509Certificate certificate, String name)
+      throws CertificateException {
+    Collection<List<?>> names = certificate.getSubjectAlternativeNames();
+    String wildcard = name.contains(".") ? "*" + name.substring(name.indexOf('.')) : name;
+    if (names == null || names.stream().noneMatch(each -> each.get(0).equals(DNS_NAME)
+        && each.get(1) instanceof String has
+        && (has.equalsIgnoreCase(name) || has.equalsIgnoreCase(wildcard)))) {
+      throw new CertificateException("the replica's certificate doesn't have the name " + name);
     }
   }
 

@@ -56,6 +56,19 @@ final class Json {
     return text;
   }
 
+  /** Roughly the size of the element's text. */
+  static long size(JsonElement element) {
+    if (element.isJsonPrimitive()) {
+      return element.getAsString().length() + 16; // With its member's name.
+    }
+    long size = 0;
+    for (JsonElement part : element instanceof JsonArray array ? array
+        : element.getAsJsonObject().asMap().values()) {
+      size += size(part);
+    }
+    return size;
+  }
+
   static String text(JsonObject object, String name) {
     return object.has(name) ? object.get(name).getAsString() : "";
   }

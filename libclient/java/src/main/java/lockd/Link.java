@@ -10,7 +10,6 @@ import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.io.Reader;
-import java.net.InetSocketAddress;
 import java.net.Socket;
 import java.nio.charset.StandardCharsets;
 import java.security.cert.CertificateException;
@@ -18,7 +17,6 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
-import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
@@ -26,25 +24,27 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLException;
-import javax.net.ssl.SSLParameters;
-import javax.net.ssl.SSLSocket;
 
 /** One connection to a replica. It closes itself when the replica falls silent. */
 final class Link {
   private static final Gson GSON = new GsonBuilder().disableHtmlEscaping().create();
   private static final String HEAD = "{\"jsonrpc\":\"2.0\",\"id\":";
-  private static final int LINE_MAX = 768 * 1024;
+  static final int LINE_MAX = 768 * 1024;
   private static final int PING_TICKS = 10; // Of silence while a reply is due.
   private static final int IDLE_PING_TICKS = 140; // Otherwise. Watches have progress every 5 s.
   private static final int DEAD_TICKS = 30; // After a ping.
   // After this many replies at once, a write waits up to a millisecond for their threads' next
   // requests. The cell then needs half the processor time for them.
   private static final int BURST = 4;
+  // If a timeout is this late, the process was paused, and may not have read its input yet.
+  private static final long LATE_MS = 20;
+  private static final long CATCH_UP_MS = 250;
 
   /** The reply to a release, whose result isn't worth parsing. */
   private static final class Release extends CompletableFuture<JsonObject> {}
 
-  final String address;
+  final Hosts.Target target;
+  final Bulk bulk = new Bulk();
   final AtomicLong lastId = new AtomicLong();
   /** Each receives the events and the progress of a watch, and null when the link has closed. */
   final Map<Long, Consumer<JsonObject>> watchers = new ConcurrentHashMap<>();
@@ -56,49 +56,56 @@ final class Link {
   private ByteArrayOutputStream output = new ByteArrayOutputStream();
   private volatile LockdException reason; // Why the link has closed.
   private volatile boolean heard;
+  private volatile boolean isOver; // No more replies will be read.
   private int expected; // Requests that the last burst of replies may still cause.
   private long burstAt;
   private int silentTicks;
   private int pingedAt;
 
+  Link(Hosts.Target target) {
+    this.target = target;
+  }
+
   /** Connects, or throws an error that is "denied" if the settings must change. */
-  Link(String address, Settings settings, int limitMs, Executor threads) {
-    this.address = address;
-    InetSocketAddress target = Settings.splitAddress(address);
-    SSLContext tls = Identity.tls(settings);
+  void connect(Settings settings, int limitMs, Threads threads) {
+    boolean isRead = false;
     try {
+      SSLContext tls = Identity.tls(settings);
       plain.setTcpNoDelay(true);
       plain.setSoTimeout(limitMs);
-      plain.connect(new InetSocketAddress(target.getHostString(), target.getPort()), limitMs);
+      plain.connect(target.socket(), Math.min(limitMs, target.dialMs()));
       String name = settings.get("LOCKD_TLS_NAME");
-      Socket socket = tls == null ? plain
-          : secure(tls, name.isEmpty() ? target.getHostString() : name, target.getPort());
+      Socket socket =
+          tls == null ? plain : Identity.secure(tls, plain, name.isEmpty() ? target.host() : name);
       plain.setSoTimeout(0);
-      threads.execute(() -> read(socket));
-      threads.execute(() -> write(socket));
+      threads.start(() -> write(socket));
+      threads.start(() -> read(socket));
+      isRead = true;
     } catch (IOException | IllegalArgumentException e) {
       throw fail(e);
+    } finally {
+      if (!isRead) {
+        isOver = true;
+      }
     }
   }
 
-  private Socket secure(SSLContext tls, String name, int port) throws IOException {
-    SSLSocket socket = (SSLSocket) tls.getSocketFactory().createSocket(plain, name, port, true);
-    SSLParameters parameters = socket.getSSLParameters();
-    parameters.setEndpointIdentificationAlgorithm("HTTPS");
-    socket.setSSLParameters(parameters);
-    socket.startHandshake();
-    return socket;
-  }
-
-  /** Returns the result of a future that only fails with a LockdException. */
+  /** Prefers a result that has arrived to a timeout. */
   static <T> T await(Future<T> future, long deadline)
       throws InterruptedException, TimeoutException {
     try {
-      return deadline == Clock.NEVER ? future.get()
-          : future.get(deadline - Clock.now(), TimeUnit.MILLISECONDS);
+      try {
+        return deadline == Clock.NEVER ? future.get()
+            : future.get(deadline - Clock.now(), TimeUnit.MILLISECONDS);
+      } catch (TimeoutException e) {
+        boolean isLate = Clock.now() - deadline > LATE_MS;
+        return future.get(isLate ? CATCH_UP_MS : 0, TimeUnit.MILLISECONDS);
+      }
     } catch (ExecutionException e) {
-      LockdException cause = (LockdException) e.getCause();
-      throw new LockdException(cause.code(), cause.getMessage(), cause.data); // With our stack.
+      if (e.getCause() instanceof LockdException cause) {
+        throw new LockdException(cause.code(), cause.getMessage(), cause.data); // With our stack.
+      }
+      throw LockdException.retryable(e.getCause().toString(), true); // Such as a lack of memory.
     }
   }
 
@@ -144,7 +151,7 @@ final class Link {
   /** Ends the link unless it has ended before, and returns the first reason. */
   synchronized LockdException close(String code, String why) {
     if (reason == null) {
-      reason = new LockdException(code, address + ": " + why);
+      reason = new LockdException(code, target.address() + ": " + why);
       notifyAll();
       try {
         plain.close(); // Closing TLS could block.
@@ -159,8 +166,28 @@ final class Link {
     return close(LockdException.UNAVAILABLE, why);
   }
 
+  /** Closes the link, and ends its requests and watches. It may be called again. */
+  void end() {
+    String why = drop("the replica has closed the connection").getMessage();
+    LockdException lost = LockdException.retryable(why, true);
+    pending.values().forEach(reply -> reply.completeExceptionally(lost));
+    watchers.values().forEach(watcher -> watcher.accept(null));
+  }
+
+  /** Returns false when the link needs no more ticks. The reader may have failed to end it. */
+  boolean tick() {
+    if (isOver) {
+      end();
+      return false;
+    }
+    if (established && isOpen()) {
+      checkSilence();
+    }
+    return true;
+  }
+
   /** Counts ticks instead of time, so that a pause of this process doesn't end the link. */
-  synchronized void tick() {
+  private synchronized void checkSilence() {
     if (heard) {
       heard = false;
       silentTicks = pingedAt = 0;
@@ -197,8 +224,10 @@ final class Link {
         }
         batch.writeTo(socket.getOutputStream());
       }
-    } catch (IOException | InterruptedException expected) {
+    } catch (IOException expected) {
       // The reader reports the failure, because it may still receive the replica's reason.
+    } catch (InterruptedException | RuntimeException | Error e) {
+      isOver = true;
     }
   }
 
@@ -223,12 +252,12 @@ final class Link {
       fail(e);
     } catch (RuntimeException e) {
       drop("this isn't a lockd replica's port for clients");
+    } catch (Error e) {
+      return; // The timer ends the link as soon as it can.
     } finally {
-      String why = drop("the replica has closed the connection").getMessage();
-      LockdException lost = LockdException.retryable(why, true);
-      pending.values().forEach(reply -> reply.completeExceptionally(lost));
-      watchers.values().forEach(watcher -> watcher.accept(null));
+      isOver = true;
     }
+    end();
   }
 
   private synchronized void expect(int replies) {
@@ -253,7 +282,8 @@ final class Link {
 
   private void dispatch(JsonObject message) {
     boolean hasId = message.has("id") && !message.get("id").isJsonNull();
-    CompletableFuture<JsonObject> reply = hasId ? pending.remove(Json.number(message, "id")) : null;
+    long id = hasId ? Json.number(message, "id") : 0;
+    CompletableFuture<JsonObject> reply = pending.get(id);
     if (message.has("error")) {
       JsonObject data = Json.object(Json.object(message, "error"), "data");
       LockdException error = new LockdException(
@@ -272,6 +302,7 @@ final class Link {
     } else {
       notice(Json.text(message, "method"), Json.object(message, "params"));
     }
+    pending.remove(id); // Last, so that end() finds the request after an error.
   }
 
   private void notice(String method, JsonObject params) {

@@ -4,35 +4,54 @@ package lockd;
 
 import com.google.gson.JsonObject;
 import java.time.Duration;
+import java.util.Objects;
 import java.util.Optional;
 
 /**
  * Describes a lock to acquire. Locks aren't reentrant, so threads exclude each other as processes
  * do. An interrupt abandons the wait.
+ *
+ * <p>A request can be used again, but only in one mode. Call {@link LockdClient#lock} once for your
+ * readers, and once for your writers.
  */
 public final class LockRequest {
   private static final long REPLY_MS = 2000; // How long after a timeout the refusal may arrive.
   private static final long REPEAT_MS = 100;
 
+  /**
+   * Work under a lock.
+   *
+   * @param <T> its result
+   * @param <E> its checked exception
+   */
+  @FunctionalInterface
+  public interface Work<T, E extends Exception> {
+    /** Is interrupted if the lock is lost. */
+    T run(HeldLock lock) throws E, InterruptedException;
+  }
+
   private final LockdClient client;
-  private final String name;
-  private final JsonObject params;
-  private boolean interruptOnLoss;
+  private final LockOptions options;
+  private final JsonObject mode;
 
   LockRequest(LockdClient client, String name) {
+    this(client, new LockOptions(client.engine.unusedRequests, name), new JsonObject());
+  }
+
+  private LockRequest(LockdClient client, LockOptions options, JsonObject mode) {
     this.client = client;
-    this.name = Names.full(name);
-    params = Json.of("name", this.name, "parents", true);
+    this.options = options;
+    this.mode = mode;
   }
 
-  /** Holds the lock together with other shared holders. */
+  /** Returns a request that holds the lock together with other shared holders. */
   public LockRequest shared() {
-    return with("mode", "shared");
+    return new LockRequest(client, options, options.changeMode(mode, "mode", "shared"));
   }
 
-  /** Makes the lock a semaphore with this many holders. All clients must pass the same number. */
+  /** Returns a request for a semaphore with this many holders. All clients must pass the same. */
   public LockRequest places(int holders) {
-    return with("places", holders);
+    return new LockRequest(client, options, options.changeMode(mode, "places", holders));
   }
 
   /** Deletes the lock's file when it has no holder or waiter, if this request creates the file. */
@@ -42,12 +61,13 @@ public final class LockRequest {
 
   /** If the holder's lease ends, the cell grants the lock to no other client for this long. */
   public LockRequest lockDelay(Duration delay) {
-    return with("lock_delay_ms", delay.toMillis());
+    // The cell refuses -1, whereas 0 would mean none.
+    return with("lock_delay_ms", delay.toMillis() == 0 && !delay.isZero() ? -1 : delay.toMillis());
   }
 
   /** Interrupts the acquiring thread if the lock is lost before it is closed. */
   public LockRequest interruptOnLoss() {
-    interruptOnLoss = true;
+    options.interruptOnLoss = true;
     return this;
   }
 
@@ -58,11 +78,8 @@ public final class LockRequest {
 
   /** Waits for the lock for at most this long. With zero, the lock must be free. */
   public Optional<HeldLock> tryAcquire(Duration timeout) throws InterruptedException {
-    long waitUntil = Clock.after(timeout);
-    long deadline = timeout.isZero() || timeout.isNegative() ? client.deadline()
-        : Math.max(waitUntil, waitUntil + REPLY_MS);
     try {
-      return Optional.of(armed(request(waitUntil, deadline)));
+      return Optional.of(armed(request(timeout)));
     } catch (LockdException e) {
       if (e.is("locked", "lock_delay")) {
         return Optional.empty();
@@ -72,16 +89,35 @@ public final class LockRequest {
   }
 
   /**
+   * Runs the work under the lock, and interrupts it if the lock is lost. If the work returns a
+   * future or a thread, or a collection of them, the lock is held until they have ended.
+   *
+   * @throws LockdException {@code lock_lost} if the lock didn't last until the end. The work's own
+   *     exception, such as InterruptedException, is then the cause.
+   */
+  public <T, E extends Exception> T withLock(Work<T, E> work) throws E, InterruptedException {
+    Objects.requireNonNull(work);
+    return run(request(Clock.NEVER, Clock.NEVER), work);
+  }
+
+  /** Like withLock(work), but fails with "locked" or "lock_delay" after waiting this long. */
+  public <T, E extends Exception> T withLock(Duration timeout, Work<T, E> work)
+      throws E, InterruptedException {
+    Objects.requireNonNull(work);
+    return run(request(timeout), work);
+  }
+
+  /**
    * Waits until this client leads the election, with the given value. To change the value, write it
    * with {@link WriteOption#ifHeld}. To resign, close the result.
    */
   public HeldLock campaign(byte[] value) throws InterruptedException {
-    Op.put(name, value); // Refuses a bad value before the wait.
+    Op.put(options.name, value); // Refuses a bad value before the wait.
     while (true) {
       HeldLock lock = request(Clock.NEVER, Clock.NEVER);
       boolean leads = false;
       try {
-        client.put(name, value, WriteOption.ifHeld(lock.sequencer()));
+        client.put(options.name, value, WriteOption.ifHeld(lock.sequencer()));
         leads = lock.isValid();
       } catch (LockdException e) {
         if (lock.isValid() && !e.is(LockdException.UNAVAILABLE, LockdException.UNKNOWN_OUTCOME)) {
@@ -99,24 +135,36 @@ public final class LockRequest {
   }
 
   private LockRequest with(String parameter, Object value) {
-    Json.set(params, parameter, value);
+    options.set(parameter, value);
     return this;
   }
 
+  private static <T, E extends Exception> T run(HeldLock lock, Work<T, E> work)
+      throws E, InterruptedException {
+    lock.arm();
+    return LockedWork.run(lock, work);
+  }
+
   private HeldLock armed(HeldLock lock) {
-    synchronized (client.engine) {
-      lock.holder = interruptOnLoss ? Thread.currentThread() : null;
-      if (interruptOnLoss && !lock.held) {
-        lock.holder.interrupt();
-      }
+    if (options.interruptOnLoss) {
+      lock.arm();
     }
     return lock;
   }
 
+  private HeldLock request(Duration timeout) throws InterruptedException {
+    long waitUntil = Clock.after(timeout);
+    return timeout.isZero() || timeout.isNegative() ? request(0, client.deadline())
+        : request(waitUntil, Math.max(waitUntil, waitUntil + REPLY_MS));
+  }
+
+  /** With a waitUntil of 0, the lock must be free. */
   private HeldLock request(long waitUntil, long deadline) throws InterruptedException {
+    String name = options.name;
     while (true) {
       Call call =
-          new Call(client.engine, "lock.acquire", name, Session.Purpose.LOCKS, params.deepCopy());
+          new Call(client.engine, "lock.acquire", name, Session.Purpose.LOCKS, options.use(mode));
+      call.waitUntil = waitUntil != 0 ? waitUntil : Clock.NEVER;
       call.before = link -> {
         if (waitUntil != Clock.NEVER && waitUntil - Clock.now() < Integer.MAX_VALUE) {
           call.params.addProperty("wait_ms", Math.max(0, waitUntil - Clock.now()));

@@ -66,15 +66,53 @@ public final class LockdClient implements AutoCloseable {
     throw trouble;
   }
 
-  /** Releases all locks, so stop using them first. */
+  /** Releases all locks, so stop using them first, and ends the client's threads. */
   @Override
   public void close() {
     engine.close();
   }
 
-  /** Describes a lock, or an election to campaign in. */
+  /**
+   * Whether the client has a connection to a master, for a readiness probe. The client notices a
+   * broken connection at once, and a silent master within 9 s.
+   */
+  public boolean isConnected() {
+    return engine.isConnected();
+  }
+
+  /** Describes a lock, or an election to campaign in. <b>This call alone locks nothing.</b> */
+  @CheckReturnValue
   public LockRequest lock(String name) {
     return new LockRequest(this, name);
+  }
+
+  /**
+   * Short for {@code lock(name).withLock(work)}; see {@link LockRequest#withLock}.
+   */
+  public <T, E extends Exception> T withLock(String name, LockRequest.Work<T, E> work)
+      throws E, InterruptedException {
+    return lock(name).withLock(work);
+  }
+
+  /**
+   * Creates an ephemeral file and its directories, or takes over an ephemeral file that exists. To
+   * change the content, register the name again.
+   */
+  public Registration register(String name, byte[] content) throws InterruptedException {
+    return new Registration(this, name, content);
+  }
+
+  /** Registers the text as UTF-8. */
+  public Registration register(String name, String text) throws InterruptedException {
+    return register(name, text.getBytes(StandardCharsets.UTF_8));
+  }
+
+  /**
+   * Returns once the copy of the directory is complete. A missing directory counts as empty, and
+   * files that the client may not read are left out.
+   */
+  public Mirror mirror(String name) throws InterruptedException {
+    return new Mirror(this, name);
   }
 
   /** Whether any client still holds a lock under this sequencer. */
@@ -101,6 +139,7 @@ public final class LockdClient implements AutoCloseable {
     return new Observer(this, name);
   }
 
+  @CheckReturnValue
   public Watch.Request watch(String name) {
     return new Watch.Request(this, name);
   }
@@ -146,6 +185,7 @@ public final class LockdClient implements AutoCloseable {
     execute(Op.delete(name, options));
   }
 
+  @CheckReturnValue
   public Transaction transaction() {
     return new Transaction(this);
   }
@@ -173,7 +213,7 @@ public final class LockdClient implements AutoCloseable {
     return new Call(engine, method, Names.full(name), null, params);
   }
 
-  private Optional<JsonObject> find(Call call, long deadline) throws InterruptedException {
+  static Optional<JsonObject> find(Call call, long deadline) throws InterruptedException {
     try {
       return Optional.of(call.complete(deadline));
     } catch (LockdException e) {

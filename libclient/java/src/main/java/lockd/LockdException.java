@@ -58,6 +58,12 @@ public final class LockdException extends RuntimeException {
     return new LockdException(INVALID, message);
   }
 
+  /** Adds the name of a request to the cell's error. */
+  LockdException about(String name) {
+    return !data.has("code") || name.isEmpty() ? this
+        : new LockdException(code, "\"" + name + "\": " + getMessage(), data);
+  }
+
   String retry() {
     return Json.text(data, "retry");
   }

@@ -2,6 +2,7 @@
 
 package lockd;
 
+import com.google.gson.JsonElement;
 import com.google.gson.JsonObject;
 
 /** An operation in a transaction. */
@@ -11,7 +12,13 @@ public final class Op {
   private Op(JsonObject params, WriteOption... options) {
     this.params = params;
     for (WriteOption option : options) {
+      JsonElement earlier = params.get(option.parameter);
       Json.set(params, option.parameter, option.value);
+      if (option.parameter.startsWith("if_") && earlier != null
+          && !earlier.equals(params.get(option.parameter))) {
+        throw LockdException.invalid("a write takes one ifHeld and one ifGeneration; for more "
+            + "conditions, use a transaction");
+      }
     }
   }
 

@@ -10,7 +10,7 @@ import java.util.concurrent.Semaphore;
 
 /** A session in one cell. The engine's monitor guards its fields. */
 final class Session {
-  private static final long MARGIN_MS_MAX = 3000; // To stop before the lease really ends.
+  private static final long STOP_MS = 3000; // To stop before the lease really ends.
   private static final int ACK_RANGES_MAX = 16;
   static final int WINDOW = 128; // The cell stores at most 256 unacknowledged outcomes.
 
@@ -30,6 +30,8 @@ final class Session {
   long leaseMs;
   /** Until when the program may rely on the session's locks. */
   long safeUntil;
+  /** Until when the cell is certain to have the session. */
+  long leaseUntil;
   long keepAliveAt = Clock.NEVER;
   /** Why the client no longer renews the session. */
   String endReason;
@@ -55,8 +57,10 @@ final class Session {
   void renew(long sentAt, JsonObject result) {
     leaseMs = Json.number(result, "lease_ms");
     long driftMs = leaseMs / 100;
-    long safeMs = leaseMs - driftMs - Math.min(leaseMs / 4, MARGIN_MS_MAX);
-    safeUntil = Math.max(safeUntil, sentAt + safeMs);
+    // A sixth of the lease covers a time daemon, which can slow the clock by up to a tenth.
+    long marginMs = Math.max(Math.min(leaseMs / 4, STOP_MS), leaseMs / 6);
+    leaseUntil = Math.max(leaseUntil, sentAt + leaseMs - driftMs);
+    safeUntil = Math.max(safeUntil, sentAt + leaseMs - driftMs - marginMs);
     keepAliveAt = Math.min(keepAliveAt, sentAt + leaseMs / 3); // The lease may have shrunk.
   }
 

@@ -7,10 +7,15 @@ import com.google.gson.JsonObject;
 import com.google.gson.JsonPrimitive;
 import java.time.Duration;
 import java.util.ArrayDeque;
+import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.List;
 import java.util.Locale;
 import java.util.Optional;
 import java.util.Queue;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeoutException;
+import java.util.function.BooleanSupplier;
 
 /**
  * The events of a watch, across failovers and moves. One thread takes them, and any thread may
@@ -18,6 +23,7 @@ import java.util.Queue;
  */
 public final class Watch implements AutoCloseable {
   private static final int QUEUE_MAX = 4096; // With this many unread events, the watch pauses.
+  private static final long RESUMING_MS = 250; // The task may never run if the client is closed.
 
   /** The watched node itself, the children of a directory, or a whole subtree. */
   public enum Scope {
@@ -86,13 +92,14 @@ public final class Watch implements AutoCloseable {
   private final Engine engine;
   private final String name;
   private final JsonObject params; // With the latest cursor.
-  private final Queue<Event> queue = new ArrayDeque<>();
+  private final Queue<JsonObject> queue = new ArrayDeque<>();
+  private final Signal changed = new Signal();
+  private final CompletableFuture<Void> closed = new CompletableFuture<>();
   private Link link; // Where the watch is set or requested.
   private long number;
   private boolean isSet;
   private boolean resuming;
   private LockdException failure;
-  private volatile boolean closed;
 
   private Watch(Engine engine, JsonObject params) {
     this.engine = engine;
@@ -111,39 +118,99 @@ public final class Watch implements AutoCloseable {
   }
 
   @Override
-  public synchronized void close() {
-    closed = true;
-    queue.clear();
-    detach();
+  public void close() {
+    closed.complete(null);
+    synchronized (this) {
+      queue.clear();
+      detach();
+    }
   }
 
   boolean isClosed() {
-    return closed;
+    return closed.isDone();
+  }
+
+  void onClose(Runnable action) {
+    closed.thenRun(action);
   }
 
   synchronized void discardEvents() {
     queue.clear();
   }
 
-  private synchronized Optional<Event> next(long deadline) throws InterruptedException {
-    while (queue.isEmpty()) {
-      if (closed) {
-        throw new LockdException(LockdException.CLOSED, "the watch is closed");
-      }
-      if (failure != null) {
-        throw new LockdException(failure.code(), failure.getMessage());
-      }
-      if (link == null && !resuming) {
-        resuming = true;
-        engine.background(this::resume);
-      }
-      long leftMs = deadline - Clock.now();
-      if (leftMs <= 0) {
-        return Optional.empty();
-      }
-      wait(leftMs);
+  /** Returns false at the deadline. */
+  boolean awaitEvent(long deadline) throws InterruptedException {
+    return await(() -> !queue.isEmpty(), deadline);
+  }
+
+  /** Returns the link on which the watch is set, or null if the watch is paused. */
+  Link awaitLink(long deadline) throws InterruptedException, TimeoutException {
+    if (!await(() -> isSet && link != null || queue.size() >= QUEUE_MAX, deadline)) {
+      throw new TimeoutException();
     }
-    return Optional.of(queue.remove());
+    synchronized (this) {
+      return isSet ? link : null;
+    }
+  }
+
+  /** Takes the queued events up to a revision. Fails if the watch has left the link. */
+  synchronized List<JsonObject> takeUpTo(long revision, Link expected) {
+    List<JsonObject> events = new ArrayList<>();
+    while (!queue.isEmpty() && Json.number(queue.peek(), "revision") <= revision) {
+      events.add(queue.remove());
+    }
+    if (link != expected || link == null) {
+      throw LockdException.retryable("the watch has paused", false);
+    }
+    return events;
+  }
+
+  private Optional<Event> next(long deadline) throws InterruptedException {
+    while (awaitEvent(deadline)) {
+      synchronized (this) {
+        if (!queue.isEmpty()) {
+          Event event = eventOf(queue.peek());
+          queue.remove();
+          return Optional.of(event);
+        }
+      }
+    }
+    return Optional.empty();
+  }
+
+  /** Sets the watch again if necessary. Returns false at the deadline. */
+  private boolean await(BooleanSupplier condition, long deadline) throws InterruptedException {
+    while (true) {
+      CompletableFuture<Void> next;
+      long until = deadline;
+      synchronized (this) {
+        if (condition.getAsBoolean()) {
+          return true;
+        }
+        if (isClosed() || link == null && engine.closed) {
+          throw new LockdException(LockdException.CLOSED, "the client or the watch is closed");
+        }
+        if (failure != null) {
+          throw new LockdException(failure.code(), failure.getMessage());
+        }
+        if (link == null && !resuming) {
+          engine.background(this::resume);
+          resuming = true;
+        }
+        until = resuming ? Math.min(until, Clock.now() + RESUMING_MS) : until;
+        next = changed.next();
+      }
+      if (Clock.now() >= deadline) {
+        return false;
+      }
+      Signal.await(next, until);
+    }
+  }
+
+  private static Event eventOf(JsonObject event) {
+    return new Event(Kind.valueOf(Json.text(event, "kind").toUpperCase(Locale.ROOT)),
+        Json.text(event, "name"), Json.number(event, "revision"), Json.text(event, "cursor"),
+        Optional.ofNullable(Json.content(event)));
   }
 
   /** Runs in the background, so that a short poll doesn't abandon it. */
@@ -157,7 +224,7 @@ public final class Watch implements AutoCloseable {
     synchronized (this) {
       failure = error;
       resuming = false;
-      notifyAll();
+      changed.fire();
     }
   }
 
@@ -171,7 +238,7 @@ public final class Watch implements AutoCloseable {
       result = call.complete(deadline);
     } finally {
       synchronized (this) {
-        isSet = result != null && !closed;
+        isSet = result != null && !isClosed();
         if (!isSet) {
           detach();
         } else if (Json.text(params, "cursor").isEmpty()) {
@@ -198,7 +265,7 @@ public final class Watch implements AutoCloseable {
       link.send("watch.remove", Json.of("watches", Json.array(new JsonPrimitive(number))));
       link = null;
     }
-    notifyAll();
+    changed.fire();
   }
 
   private synchronized void receive(Link from, long watch, JsonObject notice) {
@@ -209,13 +276,12 @@ public final class Watch implements AutoCloseable {
     if (notice == null || Json.text(event, "kind").equals("moved") || queue.size() >= QUEUE_MAX) {
       detach();
     } else if (notice.has("event")) {
-      advance(event);
-      Arrays.stream(Kind.values())
-          .filter(kind -> kind.name().equalsIgnoreCase(Json.text(event, "kind")))
-          .forEach(kind -> queue.add(new Event(kind, Json.text(event, "name"),
-              Json.number(event, "revision"), Json.text(event, "cursor"),
-              Optional.ofNullable(Json.content(event)))));
-      notifyAll();
+      String kind = Json.text(event, "kind");
+      if (Arrays.stream(Kind.values()).anyMatch(known -> known.name().equalsIgnoreCase(kind))) {
+        queue.add(event);
+      }
+      advance(event); // Last, so that the event is repeated if there was no memory for it.
+      changed.fire();
     } else if (isSet) {
       advance(notice);
     }

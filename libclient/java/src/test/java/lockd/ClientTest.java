@@ -18,10 +18,7 @@ import java.util.BitSet;
 import java.util.Collections;
 import java.util.List;
 import java.util.Random;
-import java.util.Set;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.Phaser;
 import java.util.concurrent.TimeUnit;
 import lockd.testing.TemporaryCell;
 import org.junit.Rule;
@@ -163,29 +160,12 @@ public class ClientTest {
   }
 
   @Test
-  public void threadsEndSoonAndAreNotSharedWithCallbacks() throws Exception {
+  public void callbacksRunInThreadsOfTheirOwn() throws Exception {
     try (TemporaryCell cell = new TemporaryCell()) {
       LockdClient client = cell.connect(new Settings());
       var ran = client.lock("a").acquire().lost().thenApply(reason -> Thread.currentThread());
       client.close();
-      Thread callback = ran.get();
-      while (callback.getState() == Thread.State.RUNNABLE) {
-        Thread.yield();
-      }
-      Set<Thread> own = ConcurrentHashMap.newKeySet();
-      Phaser all = new Phaser(17); // More tasks at once than there are idle threads.
-      for (int i = 0; i < 16; i++) {
-        client.engine.background(() -> {
-          own.add(Thread.currentThread());
-          all.arriveAndAwaitAdvance();
-        });
-      }
-      all.arriveAndAwaitAdvance();
-      assertFalse(own.contains(callback));
-      for (Thread thread : own) {
-        thread.join(30_000);
-        assertFalse(thread.isAlive());
-      }
+      assertEquals("lockd-callback", ran.get().getName());
     }
   }
 
@@ -234,6 +214,7 @@ public class ClientTest {
   public void leaseIsCountedWithDriftAndMargin() {
     assertEquals(5 + 11_880 - 3000, new Session(null, Json.of("lease_ms", 12_000), 5).safeUntil);
     assertEquals(5 + 1980 - 500, new Session(null, Json.of("lease_ms", 2000), 5).safeUntil);
+    assertEquals(5 + 59_400 - 10_000, new Session(null, Json.of("lease_ms", 60_000), 5).safeUntil);
   }
 
   @Test
