@@ -5,7 +5,7 @@ import type { Engine } from "./engine";
 import { type ErrorData, ignore, LockdError } from "./errors";
 import type { Claim } from "./lock";
 import type { Session } from "./session";
-import { now, pause } from "./time";
+import { now } from "./time";
 
 const LOCATE_MS = 200;
 
@@ -79,7 +79,8 @@ export class Bindings {
     const questions = [...byTop].flatMap(([top, claims]) =>
       [...new Set(claims.flatMap((claim) => claim.sessions))]
         .map((session) => this.ask(session, top, claims)));
-    void Promise.all([...questions, pause(LOCATE_MS)]).then(() => (this.locating = false));
+    void Promise.all([...questions, this.engine.pause(LOCATE_MS)])
+      .then(() => (this.locating = false));
   }
 
   private async ask(session: Session, top: string, claims: Claim[]): Promise<void> {

@@ -1,17 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import { BULK_BYTES } from "./bulk";
 import type { Engine } from "./engine";
 import { closed, ignore, LockdError, messageOf, unavailable } from "./errors";
 import type { Link, Params } from "./link";
 import type { Master } from "./master";
 import { topOf } from "./names";
 import type { Session } from "./session";
-import { pause, TIMED_OUT, within } from "./time";
+import { now, TIMED_OUT, within } from "./time";
 
 const PAUSE_MS_FIRST = 4;
 const PAUSE_MS_MAX = 250;
 const HOPS_AT_ONCE = 2;
 const WAITING_MS = 20; // An acquire without a reply after this long leaves the window.
+export const PROBE_MS = 500; // A master that doesn't answer by then is silent.
 
 /**
  * A client has two sessions in a cell.  If it wrote in the session of its locks, a deletion could
@@ -27,6 +29,8 @@ export interface Request {
   readonly params: (link: Link, session: Session | undefined) => Params;
   /** For a command: the session to use in the name's cell, or the only session to use. */
   readonly session?: Purpose | Session;
+  /** Roughly the size of a command that may be large. */
+  readonly size?: number;
 }
 
 /** One request with all its attempts; see "Retry a command" in the protocol's manual. */
@@ -40,6 +44,8 @@ export class Call<T> {
   private inFlight = false;
   private trouble = "no answer";
   private master: Master;
+  private probedAt: number | undefined; // While a probe is unanswered.
+  private wasAnswered = false; // A probe was.
 
   constructor(private readonly engine: Engine, private readonly request: Request) {
     const { session, name } = request;
@@ -66,10 +72,27 @@ export class Call<T> {
     });
   }
 
+  /** A new master counts an acquire's wait_ms again, so its refusal would come too late. */
+  get isProlonged(): boolean {
+    return this.wasAnswered && this.hasLostAttempt && this.inFlight && this.patienceMs() > 0;
+  }
+
+  /** Probes the master.  Returns how long it may still take to answer; 0 if it is silent. */
+  patienceMs(): number {
+    const link = this.master.current();
+    if (link !== undefined && this.probedAt === undefined) {
+      this.probedAt = now();
+      void link.send("cell.status").then(() => true, () => false).then((wasAnswered) => {
+        [this.probedAt, this.wasAnswered] = [undefined, wasAnswered];
+      });
+      link.flush();
+    }
+    return link === undefined ? 0 : Math.max(0, (this.probedAt ?? 0) + PROBE_MS - now());
+  }
+
   timeout(): LockdError {
-    if (this.request.method === "lock.acquire" && this.hasLostAttempt && this.inFlight) {
-      // A new master counts wait_ms again from the start, so its refusal would come too late.
-      return new LockdError("locked", "the lock wasn't granted in time");
+    if (this.isProlonged) {
+      return new LockdError("locked", `${this.request.name}: the lock wasn't granted in time`);
     }
     return new LockdError("unavailable", `${this.request.method} has timed out: ${this.trouble}`);
   }
@@ -102,7 +125,7 @@ export class Call<T> {
   }
 
   private async attempt(): Promise<T> {
-    const { method, params, session: purpose } = this.request;
+    const { method, params, session: purpose, size = 0 } = this.request;
     this.checkWanted();
     const link = this.master.current() ?? (await this.connect());
     if (purpose === undefined) {
@@ -117,6 +140,7 @@ export class Call<T> {
     }
     const session = this.session ??= typeof purpose === "object" ? purpose
       : this.engine.session(this.master, purpose) ?? (await this.engine.open(this.master, purpose));
+    const leaveBulk = size < BULK_BYTES ? undefined : await link.bulk.enter(size);
     let entered = true;
     const leave = (): void => {
       if (entered) {
@@ -131,6 +155,10 @@ export class Call<T> {
         await turn;
       }
       this.checkWanted();
+      if (this.mayMove() && now() >= session.leaseUntil) {
+        // If the session has expired, a lost reply would leave the outcome unknown for good.
+        throw unavailable("the cell hasn't renewed the session");
+      }
       this.number ||= session.numbers.take();
       this.inFlight = true;
       timer = method === "lock.acquire" ? setTimeout(leave, WAITING_MS) : undefined;
@@ -144,6 +172,7 @@ export class Call<T> {
       this.inFlight = false;
       clearTimeout(timer);
       leave();
+      leaveBulk?.();
     }
   }
 
@@ -197,14 +226,14 @@ export class Call<T> {
         return;
       }
     } else if (data.retry !== "same") {
-      throw error;
+      throw isTransaction ? error : error.about(this.request.name); // The cell names the operation.
     } else if (data.index !== undefined && !this.hasLostAttempt && !isTransaction) {
       this.dropNumber(); // A paused command would hold up the session's later commands.
     }
     // The cell gives competing transactions their turns, which a longer backoff would miss.
     const backoff = isTransaction && data.retry_ms !== undefined ? 0
       : Math.min(PAUSE_MS_FIRST * 2 ** failures, PAUSE_MS_MAX);
-    await pause(Math.max(backoff, data.retry_ms ?? 0));
+    await this.engine.pause(Math.max(backoff, data.retry_ms ?? 0));
   }
 
   private async follow({ data }: LockdError): Promise<void> {

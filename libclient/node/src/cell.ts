@@ -1,19 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import { sizeOf } from "./bulk";
 import { Call } from "./call";
 import { Engine } from "./engine";
-import { hasCode, ignore, invalid, LockdError, messageOf, unless } from "./errors";
+import { hasCode, ignore, invalid, LockdError, unless } from "./errors";
 import {
-  type CallOptions, type Content, decodeFile, type DeleteOptions, encodeCondition, encodeOperation,
-  type File, type Guard, type Operation, type PutOptions, sequencerOf, type Stat, type Transaction,
-  type TransactionResult, type WireFile,
+  type CallOptions, type Content, decodeFile, type DeleteOptions, encodeCondition, encodeContent,
+  encodeDelete, encodeOperation, encodePut, type File, type Guard, type Page, type PutOptions,
+  sequencerOf, type Stat, type Transaction, type TransactionResult, type WireFile,
+  type WireOperation,
 } from "./files";
+import { closable } from "./iterator";
 import type { Params } from "./link";
-import { acquire, type Held, type LockOptions } from "./lock";
+import { acquire, type Held, type LockOptions, REPLY_MS } from "./lock";
+import { DirectoryCopy, type Mirror } from "./mirror";
+import { checkOptions, checkWork, finish, unhandled } from "./misuse";
 import { fullName, lockOf, topOf } from "./names";
 import { checkTimeout, type Options, Settings } from "./options";
+import { EphemeralFile, type Registration } from "./registration";
 import { now, within } from "./time";
 import { Subscription, type Watch, type WatchOptions } from "./watch";
+
+const CALL_OPTIONS = ["signal", "timeoutMs"];
 
 export type CampaignOptions = Omit<LockOptions, "shared" | "places">;
 
@@ -21,12 +29,6 @@ export type CampaignOptions = Omit<LockOptions, "shared" | "places">;
 export interface Leader extends File {
   /** The fencing token of the leader's term. */
   readonly token: number;
-}
-
-interface Page {
-  readonly entries: readonly { readonly name: string }[];
-  readonly more: boolean;
-  readonly group_epoch?: number;
 }
 
 /** Connects to a cell, or to any cell of a group.  Fails after the timeout. */
@@ -61,6 +63,18 @@ export class Cell {
     return (this.closing ??= this.engine.close());
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /**
+   * Whether the client has a connection to a master, for a readiness probe.  The client notices a
+   * broken connection at once, and a silent master within 9 s.
+   */
+  get connected(): boolean {
+    return this.engine.isConnected();
+  }
+
   /** Waits for the lock, and creates its file if necessary.  Locks aren't reentrant. */
   lock(name: string, options: LockOptions = {}): Promise<Held> {
     return acquire(this.engine, name, options);
@@ -68,18 +82,22 @@ export class Cell {
 
   /** Returns undefined if the lock isn't free, or doesn't become free within `timeoutMs`. */
   tryLock(name: string, options: LockOptions = {}): Promise<Held | undefined> {
-    const timeoutMs = options.timeoutMs ?? 0;
-    return unless(this.lock(name, { ...options, timeoutMs }), "locked", "lock_delay");
+    return unless(acquire(this.engine, name, options, 0), "locked", "lock_delay");
   }
 
-  /** Runs `work` under the lock.  Throws `lock_lost` if the lock didn't last until its end. */
+  /**
+   * Runs `work` under the lock.  If it returns an array of promises, the lock is held until they
+   * have settled.  Throws `lock_lost` if the lock didn't last until the end.
+   */
   async withLock<T>(name: string, work: (held: Held) => T | Promise<T>, options: LockOptions = {}):
     Promise<T> {
+    checkWork(work);
     return this.use(await this.lock(name, options), work);
   }
 
   /** Whether a lock is still held under this sequencer, by any client. */
   async isHeld(guard: Guard, options: CallOptions = {}): Promise<boolean> {
+    checkOptions("isHeld()", options, CALL_OPTIONS);
     const sequencer = sequencerOf(guard);
     const params = { sequencer };
     return (await this.call<{ valid: boolean }>("lock.check", lockOf(sequencer), params, options))
@@ -88,11 +106,14 @@ export class Cell {
 
   /** Waits until this client leads.  To change the value, `put()` it with the result as guard. */
   async campaign(name: string, value: Content, options: CampaignOptions = {}): Promise<Held> {
-    encodeOperation({ put: name, content: value }); // Refuses a bad value before the wait.
-    for (;;) {
+    encodeContent(value); // Refuses a bad value before the wait.
+    for (const began = now(); ;) {
       const held = await this.lock(name, options);
+      const { signal, timeoutMs = Infinity } = options;
+      const leftMs = Math.max(began + timeoutMs - now(), REPLY_MS);
       try {
-        await this.put(name, value, { guard: held, signal: options.signal });
+        await this.put(name, value,
+          { guard: held, signal, timeoutMs: Math.min(leftMs, this.engine.settings.timeoutMs) });
         held.check();
         return held;
       } catch (error) {
@@ -110,6 +131,7 @@ export class Cell {
   /** Runs `work` as the leader, and then resigns. */
   async withLeadership<T>(name: string, value: Content, work: (held: Held) => T | Promise<T>,
     options: CampaignOptions = {}): Promise<T> {
+    checkWork(work);
     return this.use(await this.campaign(name, value, options), work);
   }
 
@@ -121,30 +143,37 @@ export class Cell {
   }
 
   /** Yields the current leader, and then each change.  It may skip a very short term. */
-  async *observe(name: string, options: { signal?: AbortSignal } = {}):
+  observe(name: string, options: { signal?: AbortSignal } = {}):
     AsyncGenerator<Leader | undefined> {
-    const { signal } = options;
-    const watch = new Subscription(this.engine, name,
-      { kinds: ["content", "lock", "delete"], signal });
-    try {
-      await watch.add(Infinity);
-      let reported: string | undefined;
-      do {
-        watch.queue.length = 0; // The read shows the effects of these events.
-        const leader = await this.leader(name, { signal, timeoutMs: Infinity });
-        const term = [leader?.token, leader?.stat.generation].join();
-        if (term !== reported) {
-          reported = term;
-          yield leader;
-        }
-      } while ((await watch.events.next()).done !== true);
-    } finally {
-      watch.close();
-    }
+    const left = new AbortController();
+    return closable(this.leaders(name, options, left), () => left.abort());
+  }
+
+  /**
+   * Creates an ephemeral file and its directories, or takes over an ephemeral file that exists.  To
+   * change the content, register the name again.  The options limit only this call.
+   */
+  async register(name: string, content: Content, options: CallOptions = {}): Promise<Registration> {
+    checkOptions("register()", options, CALL_OPTIONS);
+    const file = new EphemeralFile(this.engine, fullName(name), encodeContent(content));
+    await file.start(this.timeoutOf(options), options.signal);
+    return file;
+  }
+
+  /**
+   * Returns once the copy of the directory is complete.  A missing directory counts as empty, and
+   * files that the client may not read are left out.  The options limit only this call.
+   */
+  async mirror(name: string, options: CallOptions = {}): Promise<Mirror> {
+    checkOptions("mirror()", options, CALL_OPTIONS);
+    const copy = new DirectoryCopy(this.engine, fullName(name));
+    await copy.start(this.timeoutOf(options), options.signal);
+    return copy;
   }
 
   /** Returns once the watch is set.  To miss no change, read the files afterwards. */
   async watch(name: string, options: WatchOptions = {}): Promise<Watch> {
+    checkOptions("watch()", options, ["scope", "kinds", "content", "cursor", "signal"]);
     const watch = new Subscription(this.engine, name, options);
     await watch.add(this.engine.settings.timeoutMs);
     return watch;
@@ -179,15 +208,18 @@ export class Cell {
 
   /** Writes a file, and creates it and its directories if necessary. */
   async put(name: string, content: Content, options: PutOptions & CallOptions = {}): Promise<Stat> {
-    return decodeFile(await this.write({ ...options, put: name, content }, options)).stat;
+    const operation = encodePut("put()", name, content, options, CALL_OPTIONS);
+    return decodeFile(await this.write(operation, options)).stat;
   }
 
   /** Deletes a file or an empty directory.  Fails with `locked` while its lock is in use. */
   async delete(name: string, options: DeleteOptions & CallOptions = {}): Promise<void> {
-    await this.write({ ...options, delete: name }, options);
+    await this.write(encodeDelete("delete()", name, options, CALL_OPTIONS), options);
   }
 
   async transact(transaction: Transaction, options: CallOptions = {}): Promise<TransactionResult> {
+    checkOptions("a transaction", transaction, ["if", "then", "else"], ["if"]);
+    checkOptions("transact()", options, CALL_OPTIONS);
     const then = transaction.then?.map(encodeOperation);
     const otherwise = transaction.else?.map(encodeOperation);
     const first = then?.[0] ?? otherwise?.[0];
@@ -204,10 +236,43 @@ export class Cell {
     return { succeeded, results: results.map(decode) };
   }
 
+  /** `left` aborts when the program leaves the loop. */
+  private async *leaders(name: string, options: { signal?: AbortSignal }, left: AbortController):
+    AsyncGenerator<Leader | undefined> {
+    checkOptions("observe()", options, ["signal"]);
+    options.signal?.throwIfAborted();
+    const { signal } = left;
+    const watch = new Subscription(this.engine, name,
+      { kinds: ["content", "lock", "delete"], signal });
+    options.signal?.addEventListener("abort", () => left.abort(), { signal });
+    try {
+      await watch.add(Infinity);
+      let reported: string | undefined;
+      do {
+        watch.queue.length = 0; // The read shows the effects of these events.
+        const leader = await this.leader(name, { signal, timeoutMs: Infinity });
+        const term = [leader?.token, leader?.stat.generation].join();
+        if (term !== reported) {
+          reported = term;
+          yield leader;
+        }
+      } while (await watch.hasEvent());
+    } catch (error) {
+      if (!signal.aborted) {
+        throw error;
+      }
+    } finally {
+      left.abort();
+    }
+    options.signal?.throwIfAborted();
+  }
+
   private async use<T>(held: Held, work: (held: Held) => T | Promise<T>): Promise<T> {
     let result: T;
+    let hasRejection: boolean;
     try {
       result = await work(held);
+      hasRejection = typeof result === "object" && result !== null && await finish(result);
     } catch (error) {
       // Work that the lock's signal has aborted throws an error of its own, such as AbortError.
       const lost: unknown = held.valid ? undefined : held.signal.reason;
@@ -215,17 +280,11 @@ export class Cell {
       throw hasCode(lost, "lock_lost") && error !== lost
         ? new LockdError(lost.code, lost.message, {}, error) : error;
     }
-    await held.release().catch((error: unknown) => {
-      if (!hasCode(error, "unavailable")) {
-        throw error;
-      }
-      this.engine.settings.log(messageOf(error));
-    });
-    return result;
+    await held[Symbol.asyncDispose]();
+    return hasRejection ? unhandled(result) : result;
   }
 
-  private async write(operation: Operation, options: CallOptions): Promise<WireFile> {
-    const wire = encodeOperation(operation);
+  private async write(wire: WireOperation, options: CallOptions): Promise<WireFile> {
     const { op, ...params } = wire;
     if (wire.if_held === undefined || topOf(lockOf(wire.if_held)) === topOf(wire.name)) {
       return this.call(`node.${op}`, wire.name, params, options, "writes");
@@ -238,13 +297,19 @@ export class Cell {
 
   private async read<T>(method: string, name: string, options: CallOptions, more: Params = {}):
     Promise<T> {
+    checkOptions("a read", options, CALL_OPTIONS);
     const full = fullName(name);
     return this.call(method, full, { name: full, ...more }, options);
   }
 
   private call<T>(method: string, name: string, params: Params, options: CallOptions,
     session?: "writes"): Promise<T> {
-    return new Call<T>(this.engine, { method, name, params: () => params, session })
-      .runWithin(checkTimeout(options.timeoutMs ?? this.engine.settings.timeoutMs), options.signal);
+    const size = session && sizeOf(params);
+    return new Call<T>(this.engine, { method, name, params: () => params, session, size })
+      .runWithin(this.timeoutOf(options), options.signal);
+  }
+
+  private timeoutOf(options: CallOptions): number {
+    return checkTimeout(options.timeoutMs ?? this.engine.settings.timeoutMs);
   }
 }

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import { setMaxListeners } from "node:events";
 import { Bindings } from "./bindings";
 import { Call, type Purpose } from "./call";
 import { type ErrorData, hasCode, ignore, LockdError } from "./errors";
 import type { Claim } from "./lock";
 import { Master } from "./master";
 import { type Settings, splitList } from "./options";
-import { type Opened, Session } from "./session";
-import { now } from "./time";
+import { KEEPALIVES_PER_LEASE, type Opened, Session } from "./session";
+import { now, pause } from "./time";
 
 const TICK_MS = 50;
 const GRACE_MS = 45_000; // How long a session without locks outlasts its lease.
@@ -29,6 +30,7 @@ export class Engine {
   closed = false;
   /** The cell to ask first about an unknown name. */
   home: Master;
+  private readonly stopped = new AbortController(); // Ends all timers.
   private readonly first: Master;
   private readonly cells = new Map<Master, Visit>();
   private readonly sessions = new Set<Session>();
@@ -36,7 +38,17 @@ export class Engine {
   private readonly timer = setInterval(() => this.tick(), TICK_MS);
 
   constructor(readonly settings: Settings) {
+    setMaxListeners(Infinity, this.stopped.signal);
     this.first = this.home = this.addCell(settings.endpoints);
+  }
+
+  /** Sleeps for about this long, but not beyond the client's end. */
+  pause(ms: number): Promise<void> {
+    return pause(ms, this.stopped.signal);
+  }
+
+  isConnected(): boolean {
+    return !this.closed && [...this.cells.keys()].some((master) => master.current() !== undefined);
   }
 
   route(top: string): Master {
@@ -126,11 +138,12 @@ export class Engine {
         .runWithin(used.has(session) ? limitMs : IDLE_CLOSE_MS);
     await Promise.allSettled([...this.sessions].map(close));
     clearInterval(this.timer);
+    this.stopped.abort();
     this.cells.forEach((_, master) => master.close());
   }
 
   private addCell(endpoints: string[], id?: string): Master {
-    const master = new Master(this.settings, endpoints, id);
+    const master = new Master(this.settings, this.stopped.signal, endpoints, id);
     this.cells.set(master, { open: {}, opening: {} });
     master.onLink = () =>
       this.sessions.forEach((session) => session.master === master && this.keepAlive(session));
@@ -149,25 +162,30 @@ export class Engine {
         this.keepAlive(session);
       }
     }
+    if (this.home.hasConnected && !this.closed) { // Keeps isConnected() true in an idle client.
+      this.home.connect().catch(ignore);
+    }
     this.bindings.locate();
   }
 
   private keepAlive(session: Session): void {
     const sentAt = now();
-    const pauseMs = session.partners.length > 0 ? BOUND_KEEPALIVE_MS : session.leaseMs / 3;
+    const pauseMs = session.partners.length > 0 ? BOUND_KEEPALIVE_MS
+      : session.leaseMs / KEEPALIVES_PER_LEASE;
     session.keepAliveAt = sentAt + pauseMs;
-    session.master.current()
-      ?.send<ErrorData & { lease_ms: number }>("session.keepalive", { session: session.key })
+    const link = session.master.current();
+    link?.send<ErrorData & { lease_ms: number }>("session.keepalive", { session: session.key })
       .then((result) => {
         session.renew(sentAt, result.lease_ms);
         if (sentAt > session.boundAt) { // An earlier request can't know the present binding.
           this.bindings.update(session, result);
         }
       }, (error: unknown) => {
-        if (hasCode(error, "session_expired")) {
+        if (hasCode(error, "session_expired", "denied")) {
           this.expired(session, error.data);
         }
         session.keepAliveAt = Math.min(session.keepAliveAt, now() + BOUND_KEEPALIVE_MS);
       });
+    link?.flush(); // The program may block the event loop before the usual write.
   }
 }

@@ -24,6 +24,7 @@ export interface ErrorData {
  * - `unavailable`: the call has timed out, and had no effect.
  * - `unknown_outcome`: the write may or may not take effect.
  * - `lock_lost`: the lock has ended without a release.
+ * - `registration_lost`: a registered file was replaced or deleted.
  * - `invalid_params`: an argument or a setting is wrong.
  * - `closed`: the client was closed.
  */
@@ -38,6 +39,16 @@ export class LockdError extends Error {
     cause?: unknown,
   ) {
     super(message, cause === undefined ? undefined : { cause });
+  }
+
+  /**
+   * Adds the name of a request to the cell's error.
+   *
+   * @internal
+   */
+  about(name: string): LockdError {
+    return this.data.code === undefined || name === "" ? this
+      : new LockdError(this.code, `${JSON.stringify(name)}: ${this.message}`, this.data);
   }
 }
 

@@ -3,6 +3,7 @@
 import { invalid } from "./errors";
 import type { Params } from "./link";
 import type { Held } from "./lock";
+import { checkOptions } from "./misuse";
 import { checkNumber, checkText, fullName } from "./names";
 
 /** A string is stored as UTF-8. */
@@ -87,6 +88,14 @@ export interface WireFile extends WireContent {
 }
 
 /** @internal */
+export interface Page {
+  /** A node that the client may not read has no `stat`. */
+  readonly entries: readonly { readonly name: string; readonly stat?: WireFile["stat"] }[];
+  readonly more: boolean;
+  readonly group_epoch?: number;
+}
+
+/** @internal */
 export function decodeContent(wire: WireContent): Pick<File, "content" | "text"> | undefined {
   const encoded = wire.content ?? wire.content_base64;
   if (encoded === undefined) {
@@ -103,7 +112,8 @@ export function decodeFile(wire: WireFile): File {
   return { content: new Uint8Array(), text: "", ...decodeContent(wire), stat };
 }
 
-function encodeContent(content: Content): string {
+/** @internal */
+export function encodeContent(content: Content): string {
   if (typeof content !== "string" && !(content instanceof Uint8Array)) {
     throw invalid("content must be a string or a Uint8Array");
   }
@@ -112,12 +122,19 @@ function encodeContent(content: Content): string {
 
 /** @internal */
 export function sequencerOf(guard: Guard): string {
-  return checkText("a sequencer", typeof guard === "string" ? guard : guard.sequencer);
+  const sequencer: unknown = typeof guard === "string" ? guard : (guard as Held | null)?.sequencer;
+  if (typeof sequencer !== "string") {
+    throw invalid("a guard must be a held lock or its sequencer; is an `await` missing?");
+  }
+  return checkText("a sequencer", sequencer);
 }
 
 /** @internal */
 export function encodeCondition(condition: Condition): Params {
-  // The cell refuses a condition with several tests, so pass on every member.
+  // JSON would drop an undefined test.  The cell refuses all other flaws, so pass on every member.
+  if (Object.values(condition).includes(undefined)) {
+    throw invalid("a member of a condition is undefined");
+  }
   return {
     ...condition,
     ...("name" in condition && { name: fullName(condition.name) }),
@@ -138,24 +155,46 @@ export interface WireOperation extends Params {
 
 /** @internal */
 export function encodeOperation(operation: Operation): WireOperation {
+  const what = "an operation of a transaction";
+  if (["get", "delete", "put"].filter((kind) => kind in Object(operation)).length !== 1) {
+    throw invalid(`${what} has exactly one of get, put and delete`);
+  }
   if ("get" in operation) {
+    checkOptions(what, operation, ["get"]);
     return { op: "get", name: fullName(operation.get) };
   }
-  const { guard, ifGeneration } = operation;
-  const conditions = {
+  return "delete" in operation ? encodeDelete(what, operation.delete, operation, ["delete"])
+    : encodePut(what, operation.put, operation.content, operation, ["put", "content"]);
+}
+
+/**
+ * `what` is the call, and `others` are its further options.
+ *
+ * @internal
+ */
+export function encodeDelete(what: string, name: string, options: DeleteOptions,
+  others: readonly string[]): WireOperation {
+  const own = ["guard", "ifGeneration"];
+  checkOptions(what, options, [...own, ...others], [...own, "ttlMs"]);
+  const { guard, ifGeneration } = options;
+  return {
+    op: "delete",
+    name: fullName(name),
     if_generation: checkNumber("ifGeneration", ifGeneration),
     if_held: guard === undefined ? undefined : sequencerOf(guard),
   };
-  if ("delete" in operation) {
-    return { op: "delete", name: fullName(operation.delete), ...conditions };
-  }
-  const ttlMs = checkNumber("ttlMs", operation.ttlMs);
+}
+
+/** @internal */
+export function encodePut(what: string, name: string, content: Content, options: PutOptions,
+  others: readonly string[]): WireOperation {
+  const conditions = encodeDelete(what, name, options, ["ttlMs", ...others]);
+  const ttlMs = checkNumber("ttlMs", options.ttlMs);
   return {
+    ...conditions,
     op: "put",
-    name: fullName(operation.put),
-    content_base64: encodeContent(operation.content),
+    content_base64: encodeContent(content),
     parents: true,
     ttl_ms: ttlMs && Math.ceil(ttlMs),
-    ...conditions,
   };
 }

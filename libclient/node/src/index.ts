@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import "./iterator"; // Declares Symbol.asyncDispose.
+
 export { type CampaignOptions, Cell, connect, type Leader } from "./cell";
 export { LockdError } from "./errors";
 export type {
@@ -7,5 +9,7 @@ export type {
   Transaction, TransactionResult,
 } from "./files";
 export type { Held, LockOptions } from "./lock";
+export type { Mirror, Snapshot } from "./mirror";
 export type { Options } from "./options";
+export type { Registration } from "./registration";
 export type { Watch, WatchEvent, WatchOptions } from "./watch";

@@ -2,7 +2,9 @@
 
 import * as net from "node:net";
 import * as tls from "node:tls";
+import { Bulk } from "./bulk";
 import { type ErrorData, LockdError, unavailable } from "./errors";
+import type { Target } from "./hosts";
 import { type Settings, splitAddress } from "./options";
 
 const LINE_BYTES_MAX = 768 * 1024;
@@ -33,6 +35,7 @@ export type Watcher = (notice: Notice | undefined) => void;
 /** One connection to a replica.  It closes itself when the replica falls silent. */
 export class Link {
   readonly watchers = new Map<number, Watcher>();
+  readonly bulk = new Bulk();
   lastId = 0;
   /** Why the link has closed. */
   reason: string | undefined;
@@ -49,9 +52,9 @@ export class Link {
   private silentChecks = 0;
   private pingedAt = Infinity;
 
-  constructor(readonly address: string, settings: Settings) {
+  constructor(readonly target: Target, settings: Settings) {
     try {
-      this.socket = dial(address, settings);
+      this.socket = dial(target, settings);
     } catch (error) {
       clearInterval(this.timer);
       throw error;
@@ -86,7 +89,7 @@ export class Link {
     if (this.reason !== undefined) {
       return;
     }
-    this.reason = `${this.address}: ${reason}`;
+    this.reason = `${this.target.address}: ${reason}`;
     clearInterval(this.timer);
     this.socket.destroy();
     const lost =
@@ -95,8 +98,8 @@ export class Link {
     this.watchers.forEach((watcher) => watcher(undefined));
   }
 
-  private flush(): void {
-    if (this.reason === undefined) {
+  flush(): void {
+    if (this.reason === undefined && this.output !== "") {
       this.socket.write(this.output);
     }
     this.output = "";
@@ -105,7 +108,9 @@ export class Link {
   /** Counts timer calls instead of time, so that a blocked event loop doesn't close the link. */
   private checkSilence(): void {
     this.silentChecks++;
-    if (this.silentChecks - this.pingedAt >= DEAD_CHECKS) {
+    const isUndialed =
+      this.socket.connecting && this.silentChecks * CHECK_MS > (this.target.dialMs ?? Infinity);
+    if (isUndialed || this.silentChecks - this.pingedAt >= DEAD_CHECKS) {
       this.close("no answer");
     } else if (this.pingedAt === Infinity &&
         this.silentChecks > (this.pending.size > 0 ? PING_CHECKS : IDLE_PING_CHECKS)) {
@@ -155,15 +160,15 @@ export class Link {
   }
 }
 
-function dial(address: string, settings: Settings): net.Socket {
+function dial({ address, ip }: Target, settings: Settings): net.Socket {
   const { host, port } = splitAddress(address);
   const secureContext = settings.tls();
   if (secureContext === undefined) {
-    return net.connect({ host, port });
+    return net.connect({ host: ip, port });
   }
   const name = settings.tlsName || host;
   return tls.connect({
-    host,
+    host: ip,
     port,
     secureContext,
     servername: net.isIP(name) === 0 ? name : undefined,

@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import { setMaxListeners } from "node:events";
-import { Call } from "./call";
+import { Call, PROBE_MS } from "./call";
 import type { Engine } from "./engine";
-import { hasCode, ignore, invalid, LockdError } from "./errors";
+import { hasCode, ignore, invalid, LockdError, messageOf } from "./errors";
 import type { Params } from "./link";
+import { checkOptions } from "./misuse";
 import { checkNumber, fullName, topOf } from "./names";
 import type { Session } from "./session";
-import { now, pause, TIMED_OUT, within } from "./time";
+import { now, TIMED_OUT, within } from "./time";
 
-const REPLY_MS = 2000; // How long after a lock's timeout the cell's refusal may arrive.
+export const REPLY_MS = 2000; // How long after a lock's timeout the cell's refusal may arrive.
 const REPEAT_MS = 100;
 
 export interface LockOptions {
@@ -45,6 +46,8 @@ export interface Held {
    * release the lock in the background.  Further calls do nothing.
    */
   release(): Promise<void>;
+  /** For `await using`: like `release()`, but only logs `unavailable`. */
+  [Symbol.asyncDispose](): Promise<void>;
 }
 
 /** One request for a lock, from its first attempt to its release. */
@@ -106,6 +109,15 @@ export class Claim implements Held {
     const { timeoutMs } = this.engine.settings;
     await within(this.giveBack(), timeoutMs, undefined, () =>
       new LockdError("unavailable", `the cell hasn't confirmed the release of ${this.name} yet`));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.release().catch((error: unknown) => {
+      if (!hasCode(error, "unavailable")) {
+        throw error;
+      }
+      this.engine.settings.log(messageOf(error));
+    });
   }
 
   dependsOn(session: Session): boolean {
@@ -205,8 +217,14 @@ export class Claim implements Held {
   }
 }
 
-export async function acquire(engine: Engine, name: string, options: LockOptions): Promise<Held> {
-  const { timeoutMs = Infinity, signal } = options;
+const OPTIONS = ["shared", "places", "ephemeral", "lockDelayMs", "timeoutMs", "signal"];
+
+/** `usualMs` is the timeout if the options have none. */
+export async function acquire(engine: Engine, name: string, options: LockOptions,
+  usualMs = Infinity): Promise<Held> {
+  checkOptions("a lock", options, OPTIONS, usualMs === Infinity ? ["timeoutMs"] : []);
+  const { signal } = options;
+  const timeoutMs = options.timeoutMs ?? usualMs;
   if (!(typeof timeoutMs === "number" && timeoutMs >= 0)) {
     throw invalid("timeoutMs must be a number, 0 or more");
   }
@@ -241,13 +259,12 @@ export async function acquire(engine: Engine, name: string, options: LockOptions
       if (await claim.acquire(current, () => wanted && !engine.closed)) {
         return claim;
       }
-      await pause(REPEAT_MS);
+      await engine.pause(REPEAT_MS);
     }
   };
 
   const work = request();
-  const limitMs = timeoutMs === 0 ? engine.settings.timeoutMs : timeoutMs + REPLY_MS;
-  return within(work, limitMs, signal, (reason) => {
+  const giveUp = (reason: unknown): unknown => {
     wanted = false;
     work.then((held) => held.release(), ignore).catch(ignore);
     const { session, number } = call;
@@ -255,5 +272,27 @@ export async function acquire(engine: Engine, name: string, options: LockOptions
       Call.inSession(engine, session, "lock.cancel", { cancel: number }).run().catch(ignore);
     }
     return reason === TIMED_OUT ? call.timeout() : reason;
-  });
+  };
+  if (timeoutMs === 0 || timeoutMs === Infinity) {
+    return within(work, timeoutMs || engine.settings.timeoutMs, signal, giveUp);
+  }
+  // Only the cell's reply shows whether the lock was busy, so the call exceeds its timeout for that
+  // reply, but not during an outage.
+  for (let waitMs = timeoutMs - Math.min(timeoutMs * 3 / 4, PROBE_MS); ;) {
+    const held = await within(work, waitMs, signal,
+      (reason) => reason === TIMED_OUT ? reason : giveUp(reason))
+      .catch((error: unknown) => {
+        if (error !== TIMED_OUT) {
+          throw error;
+        }
+      });
+    if (held !== undefined) {
+      return held;
+    }
+    const [leftMs, patienceMs] = [deadline - now(), call.patienceMs()];
+    waitMs = leftMs > 0 ? leftMs : Math.min(patienceMs, leftMs + REPLY_MS);
+    if (signal?.aborted === true || waitMs <= 0 || (leftMs <= 0 && call.isProlonged)) {
+      throw giveUp(signal?.aborted === true ? signal.reason : TIMED_OUT);
+    }
+  }
 }

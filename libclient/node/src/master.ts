@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import { closed, hasCode, ignore, LockdError, messageOf, unavailable } from "./errors";
+import { Hosts, LOOKUP_MS, type Target } from "./hosts";
 import { Link } from "./link";
 import type { Settings } from "./options";
-import { pause } from "./time";
+import { now, pause } from "./time";
 import { Window } from "./window";
 
 const DIRECT_MS = 300; // How long the master's own address may take, if forwarding already works.
 const ROUND_PAUSE_MS = 50;
 const ROUND_PAUSE_MS_MAX = 500;
+const STALE_MS = 10_000; // How long a master of an older epoch is refused.
 
 interface Status {
   readonly cell: string;
@@ -32,10 +34,18 @@ export class Master {
   private name: string | undefined;
   private epoch = 0;
   private failedRounds = 0;
-  private closed = false;
+  private staleUntil: number | undefined; // Is set once the search has met an older master.
+  private readonly hosts: Hosts;
 
   /** `id` is the cell's id, if a group has named it. */
-  constructor(private readonly settings: Settings, public given: string[], public id?: string) {}
+  constructor(private readonly settings: Settings, private readonly stopped: AbortSignal,
+    public given: string[], public id?: string) {
+    this.hosts = new Hosts(stopped);
+  }
+
+  get hasConnected(): boolean {
+    return this.link !== undefined;
+  }
 
   /** The link, if it is open. */
   current(): Link | undefined {
@@ -52,35 +62,34 @@ export class Master {
     return this.connecting;
   }
 
+  /** Call after the signal `stopped`. */
   close(): void {
-    this.closed = true;
     [this.link, ...this.trying].forEach((link) => link?.close("the client is closed"));
   }
 
   private async tryAll(): Promise<Link> {
     if (this.failedRounds > 0) {
-      await pause(Math.min(ROUND_PAUSE_MS * 2 ** this.failedRounds, ROUND_PAUSE_MS_MAX));
+      const pauseMs = Math.min(ROUND_PAUSE_MS * 2 ** this.failedRounds, ROUND_PAUSE_MS_MAX);
+      await pause(pauseMs, this.stopped);
     }
     // The replica that has just failed comes last, because it may be silent.
-    const failed = this.link?.address;
+    const failed = this.link?.target.address;
     const addresses = [...new Set([...this.given, ...this.learned])].sort(
       (a, b) => Number(a === failed) - Number(b === failed),
     );
     const errors: unknown[] = [];
     for (const address of addresses) {
-      try {
-        this.link = await this.tryAddress(address, Infinity);
-        this.failedRounds = 0;
+      const link = await this.tryAddress(address, Infinity, errors);
+      if (link !== undefined) {
+        [this.link, this.failedRounds, this.staleUntil] = [link, 0, undefined];
         this.onLink();
-        return this.link;
-      } catch (error) {
-        errors.push(error);
+        return link;
       }
     }
-    if (this.closed) {
+    if (this.stopped.aborted) {
       throw closed();
     }
-    const message = `no master is reachable: ${errors.map(messageOf).join("; ")}`;
+    const message = `no master is reachable: ${[...new Set(errors.map(messageOf))].join("; ")}`;
     if (this.failedRounds++ === 0) {
       this.settings.log(message);
     }
@@ -88,15 +97,31 @@ export class Master {
     throw refused ? new LockdError("denied", message) : unavailable(message);
   }
 
+  /** Tries each of the endpoint's addresses, and adds the failures to `errors`. */
+  private async tryAddress(address: string, limitMs: number, errors: unknown[], direct = false):
+    Promise<Link | undefined> {
+    const fail = (error: unknown): undefined => void errors.push(error);
+    const targets = this.stopped.aborted ? [] : await this.hosts.resolve(address,
+      Math.min(limitMs, LOOKUP_MS), this.link?.target, this.failedRounds === 0).catch(fail);
+    for (const target of targets ?? []) {
+      const link = await this.tryTarget(target, limitMs, direct).catch(fail);
+      if (link !== undefined) {
+        return link;
+      }
+    }
+    return undefined;
+  }
+
   /** Returns a link to the master that the replica leads to, preferably a direct one. */
-  private async tryAddress(address: string, limitMs: number, direct = false): Promise<Link> {
-    const { link, status } = await this.greet(address, limitMs);
+  private async tryTarget(target: Target, limitMs: number, direct: boolean): Promise<Link> {
+    const { address } = target;
+    const { link, status } = await this.greet(target, limitMs);
     const flaw = this.flawOf(status);
     const { master } = status;
     if (!direct && !this.settings.onlyGiven && master !== undefined && master !== address &&
         (status.via !== undefined || !status.serving)) {
       const limit = flaw === undefined ? DIRECT_MS : Infinity;
-      const better = await this.tryAddress(master, limit, true).catch(ignore);
+      const better = await this.tryAddress(master, limit, [], true);
       if (better !== undefined) {
         link.close("replaced");
         return better;
@@ -118,12 +143,12 @@ export class Master {
     return link;
   }
 
-  private async greet(address: string, limitMs: number): Promise<{ link: Link; status: Status }> {
-    if (this.closed) {
+  private async greet(target: Target, limitMs: number): Promise<{ link: Link; status: Status }> {
+    if (this.stopped.aborted) {
       throw closed();
     }
     const credential = this.settings.credential();
-    const link = new Link(address, this.settings);
+    const link = new Link(target, this.settings);
     this.trying.forEach((old) => old.reason === undefined || this.trying.delete(old));
     this.trying.add(link);
     const timer = limitMs === Infinity ? undefined : setTimeout(() => link.close("slow"), limitMs);
@@ -157,6 +182,9 @@ export class Master {
     if (!status.serving) {
       return "it isn't the master, and can't forward to one";
     }
-    return status.epoch < this.epoch ? "its master is older than one already seen" : undefined;
+    // If no other master appears, the cell has gone back to an old copy of its store.
+    const isStale = status.epoch < this.epoch && status.cell_id === this.id &&
+      now() < (this.staleUntil ??= now() + STALE_MS);
+    return isStale ? "its master is older than one already seen" : undefined;
   }
 }

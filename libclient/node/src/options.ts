@@ -5,6 +5,7 @@ import { hostname } from "node:os";
 import { basename } from "node:path";
 import { createSecureContext, type SecureContext } from "node:tls";
 import { invalid, messageOf } from "./errors";
+import { checkOptions } from "./misuse";
 
 /** Where a setting is missing, the variable in parentheses provides it. */
 export interface Options {
@@ -83,6 +84,8 @@ export class Settings {
         typeof (options.endpoints ?? "") !== "string") {
       throw invalid('pass the addresses as { endpoints: "HOST:PORT,..." }');
     }
+    checkOptions("connect()", options, ["endpoints", "onlyGiven", "ca", "cert", "key", "tlsName",
+      "credentialFile", "environment", "leaseMs", "timeoutMs", "label", "log"]);
     const read = (given: string | undefined, variable: string): string =>
       given ?? (options.environment === false ? "" : (process.env[variable] ?? ""));
     const endpoints = splitList(read(options.endpoints, "LOCKD_ENDPOINTS"));

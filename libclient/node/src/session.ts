@@ -6,8 +6,10 @@ import { now } from "./time";
 import { Window } from "./window";
 
 const DRIFT = 0.01;
-const MARGIN_MS_MAX = 3000; // The program's time to stop before the lease really ends.
+const STOP_MS = 3000; // The program's time to stop before the lease really ends.
 const ACK_RANGES_MAX = 16;
+/** One more than elsewhere, because a busy event loop delays both the request and the reply. */
+export const KEEPALIVES_PER_LEASE = 4;
 
 /** The request numbers of a session, and their acknowledgement. */
 export class Numbers {
@@ -57,6 +59,8 @@ export class Session {
   leaseMs = 0;
   /** Until when the program may rely on the session's locks. */
   safeUntil = -Infinity;
+  /** Until when the cell is certain to have the session. */
+  leaseUntil = -Infinity;
   keepAliveAt = Infinity;
   /** Why the client no longer renews the session. */
   endReason: string | undefined;
@@ -79,10 +83,13 @@ export class Session {
   }
 
   renew(sentAt: number, leaseMs: number): void {
-    const safeMs = leaseMs * (1 - DRIFT) - Math.min(leaseMs / 4, MARGIN_MS_MAX);
+    // A sixth of the lease covers a time daemon, which can slow the clock by up to a tenth.
+    const marginMs = Math.max(Math.min(leaseMs / 4, STOP_MS), leaseMs / 6);
     this.leaseMs = leaseMs;
-    this.safeUntil = Math.max(this.safeUntil, sentAt + safeMs);
-    this.keepAliveAt = Math.min(this.keepAliveAt, sentAt + leaseMs / 3); // It may have shrunk.
+    this.leaseUntil = Math.max(this.leaseUntil, sentAt + leaseMs * (1 - DRIFT));
+    this.safeUntil = Math.max(this.safeUntil, sentAt + leaseMs * (1 - DRIFT) - marginMs);
+    // The lease may have shrunk.
+    this.keepAliveAt = Math.min(this.keepAliveAt, sentAt + leaseMs / KEEPALIVES_PER_LEASE);
   }
 
   isSafe(forMs = 0): boolean {

@@ -54,7 +54,8 @@ export class TemporaryCell {
 
   /** Ends the sessions that hold this lock.  Their clients notice within a third of the lease. */
   async expire(name: string): Promise<void> {
-    const link = new Link(this.endpoints, new Settings({ environment: false }));
+    const link = new Link({ address: this.endpoints, ip: "127.0.0.1" },
+      new Settings({ environment: false }));
     try {
       const { locks } = await link.send<LockList>("lock.list", { name: fullName(name) });
       for (const { session } of locks.flatMap((lock) => lock.claims).filter(({ held }) => held)) {

@@ -2,6 +2,7 @@
 
 import { uptime } from "node:os";
 import { performance } from "node:perf_hooks";
+import { setTimeout as sleep } from "node:timers/promises";
 
 const JUMP_MS = 20;
 
@@ -31,9 +32,9 @@ export function leaseClock(
 
 export const now = leaseClock(() => performance.now(), Date.now, () => uptime() * 1000);
 
-/** Sleeps for a random time between a half and one and a half times `ms`. */
-export function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms * (0.5 + Math.random())));
+/** Sleeps for a random time between a half and one and a half times `ms`, or until the signal. */
+export function pause(ms: number, signal: AbortSignal): Promise<void> {
+  return sleep(ms * (0.5 + Math.random()), undefined, { signal }).catch(() => undefined);
 }
 
 export const TIMED_OUT = Symbol("timed out");
@@ -42,6 +43,9 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 /**
  * Awaits `work` until the timeout or the signal.  In those cases, it throws what `giveUp` returns
  * for TIMED_OUT or for the signal's reason.  The work itself continues.
+ *
+ * After a blocked event loop, timers run before input is read.  So the timeout waits for that
+ * phase, in which a reply may be waiting.
  */
 export function within<T>(
   work: Promise<T>,
@@ -55,14 +59,24 @@ export function within<T>(
   return new Promise((resolve, reject) => {
     const stop = (): void => {
       clearTimeout(timer);
+      clearImmediate(afterInput);
       signal?.removeEventListener("abort", onAbort);
     };
     const fail = (reason: unknown): void => {
       stop();
       reject(giveUp(reason) as Error);
     };
-    const onAbort = (): void => fail(signal?.reason);
-    const timer = timeoutMs > TIMER_MS_MAX ? undefined : setTimeout(fail, timeoutMs, TIMED_OUT);
+    let afterInput: NodeJS.Immediate | undefined;
+    const onAbort = (): void => {
+      const reason: unknown = signal?.reason;
+      if (reason instanceof Error && reason.name === "TimeoutError") { // AbortSignal.timeout()
+        afterInput ??= setImmediate(fail, reason);
+      } else {
+        fail(reason);
+      }
+    };
+    const timer = timeoutMs > TIMER_MS_MAX ? undefined
+      : setTimeout(() => (afterInput ??= setImmediate(fail, TIMED_OUT)), timeoutMs);
     signal?.addEventListener("abort", onAbort);
     work.then(
       (value) => {

@@ -2,8 +2,9 @@
 
 import { Call } from "./call";
 import type { Engine } from "./engine";
-import { ignore, unless } from "./errors";
+import { closed, ignore, unless } from "./errors";
 import { decodeContent, type WireContent } from "./files";
+import { closable } from "./iterator";
 import type { Link, Notice, Params } from "./link";
 import { checkText, fullName } from "./names";
 
@@ -37,6 +38,7 @@ export interface WatchEvent {
 /** The events of a watch, across failovers and moves.  Leaving a `for await` loop closes it. */
 export interface Watch extends AsyncIterable<WatchEvent> {
   close(): void;
+  [Symbol.asyncDispose](): Promise<void>;
 }
 
 interface WireEvent extends WireContent {
@@ -44,6 +46,8 @@ interface WireEvent extends WireContent {
   readonly name?: string;
   readonly revision?: number;
   readonly cursor?: string;
+  readonly node_kind?: string;
+  readonly size?: number;
 }
 
 function isKnown(kind: string): kind is WatchEvent["kind"] {
@@ -52,14 +56,15 @@ function isKnown(kind: string): kind is WatchEvent["kind"] {
 
 /** @internal */
 export class Subscription implements Watch {
-  readonly queue: WatchEvent[] = [];
-  readonly events = this.read(); // All loops share it, because `wake` serves only one.
+  readonly queue: { event: WatchEvent; isDirectory: boolean; size: number }[] = [];
+  link: Link | undefined; // Where the watch is set or requested.
+  closed = false;
+  // All loops share it, because `wake` serves only one.
+  private readonly events = closable(this.read(), () => this.close());
   private readonly name: string;
   private cursor: string;
-  private link: Link | undefined; // Where the watch is set or requested.
   private number = 0;
   private isSet = false;
-  private closed = false;
   private wake: () => void = ignore;
   private readonly onAbort = (): void => this.close();
 
@@ -92,17 +97,41 @@ export class Subscription implements Watch {
     return this.events;
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    this.close();
+    return Promise.resolve();
+  }
+
+  /**
+   * Sets the watch again if necessary, and returns its link, or undefined if the watch has paused
+   * again at once.  Throws `closed` after its end.
+   */
+  async ensure(): Promise<Link | undefined> {
+    if (!this.closed && this.link === undefined) {
+      await this.add(Infinity);
+    }
+    if (this.closed) {
+      throw closed();
+    }
+    return this.link;
+  }
+
+  /** Waits until the queue has an event.  Returns false if the watch or the client is closed. */
+  async hasEvent(): Promise<boolean> {
+    while (!this.closed && this.queue.length === 0) {
+      if (this.link === undefined) {
+        await unless(this.add(Infinity), "closed");
+      } else {
+        await new Promise<void>((resolve) => (this.wake = resolve));
+      }
+    }
+    return !this.closed;
+  }
+
   private async *read(): AsyncGenerator<WatchEvent> {
     try {
-      while (!this.closed) {
-        const event = this.queue.shift();
-        if (event !== undefined) {
-          yield event;
-        } else if (this.link === undefined) {
-          await unless(this.add(Infinity), "closed");
-        } else {
-          await new Promise<void>((resolve) => (this.wake = resolve));
-        }
+      while (await this.hasEvent()) {
+        yield* this.queue.splice(0, 1).map(({ event }) => event);
       }
       this.options.signal?.throwIfAborted();
     } finally {
@@ -144,7 +173,8 @@ export class Subscription implements Watch {
       const { kind, name = "", revision = 0, cursor = this.cursor } = event;
       this.cursor = cursor;
       if (isKnown(kind)) {
-        this.queue.push({ kind, name, revision, cursor, ...decodeContent(event) });
+        this.queue.push({ event: { kind, name, revision, cursor, ...decodeContent(event) },
+          isDirectory: event.node_kind === "directory", size: event.size ?? 0 });
       }
     }
     this.wake();

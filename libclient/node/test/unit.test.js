@@ -26,7 +26,7 @@ test("the clock counts a sleep, but no change of the wall clock", () => {
 });
 
 test("a lease counts from its request, less the drift and the time to stop", () => {
-  for (const [lease_ms, safeMs] of [[1000, 740], [12_000, 8880], [60_000, 56_400]]) {
+  for (const [lease_ms, safeMs] of [[1000, 740], [12_000, 8880], [60_000, 49_400]]) {
     assert.equal(new Session(undefined, { lease_ms }, 500).safeUntil, 500 + safeMs);
   }
 });
@@ -167,6 +167,16 @@ test("a campaign that is aborted during its write throws the signal's reason", a
   await cell.lock("a");
 });
 
+test("a reply that arrives while the event loop is blocked isn't a timeout", async (t) => {
+  const cell = await (await withCell(t)).connect();
+  await cell.put("a", "");
+  const reads = [{ timeoutMs: 300 }, { signal: AbortSignal.timeout(300) }]
+    .map((options) => cell.get("a", options));
+  // The requests are queued within this turn, and written just before this callback.
+  await new Promise((resolve) => process.nextTick(setImmediate, () => resolve(block(1500))));
+  assert.equal((await Promise.all(reads)).length, 2);
+});
+
 test("a printed lock doesn't show its session's key", async (t) => {
   const held = await (await (await withCell(t)).connect()).lock("a");
   assert.doesNotMatch(inspect(held, { depth: Infinity }), /[0-9a-f]{16}-[0-9a-f]{32}/);
@@ -184,5 +194,5 @@ test("a shorter lease brings the next KeepAlive forward", () => {
   const session = new Session(undefined, { lease_ms: 60_000 }, 0);
   session.keepAliveAt = 40_000;
   session.renew(20_000, 12_000);
-  assert.equal(session.keepAliveAt, 24_000);
+  assert.equal(session.keepAliveAt, 23_000);
 });

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import { invalid } from "./errors";
+
+/**
+ * What an option may mean, in this package or in another library, if ignoring it would be unsafe:
+ * the usual spellings without case, punctuation and unit, and this package's own spelling.
+ */
+const MEANINGS: readonly (readonly [spellings: string, advice: string])[] = [
+  ["guard held ifheld iflock lock sequencer token fence fencingtoken",
+    "a write takes { guard }, and a transaction { if: [{ held }] }"],
+  ["ifgeneration generation version ifversion revision ifrevision ifmatch cas nx xx",
+    "a write takes { ifGeneration }, and a transaction { if: [{ name, generation }] }"],
+  ["if when condition conditions compare ifexists ifnotexists ifabsent ifinstance exists",
+    "conditions belong in the `if` of a transaction"],
+  ["then else success failure otherwise", "a transaction is { if, then, else }"],
+  ["timeout deadline wait waittime maxwait acquiretimeout blocking signal abortsignal",
+    "a call takes { timeoutMs } or { signal }, but watch() and observe() only the latter"],
+  ["ttl expire expires expiresin expiry expiration ex px lease leasetime duration",
+    "put() takes { ttlMs }, and connect() takes { leaseMs }"],
+  ["ephemeral", "lock() takes { ephemeral }, and register() creates an ephemeral file"],
+  ["lockdelay", "lock() takes { lockDelayMs }"],
+];
+
+const warned = new Set<string>();
+const WARNINGS_MAX = 100;
+
+function stem(key: string): string {
+  return key.replace(/(?:_ms|Ms|MS|_?(?:[Mm]illis|[Ss]econds|[Ss]ecs?))$/, "")
+    .replace(/[-_]/g, "").toLowerCase();
+}
+
+/** Whether one wrong, missing, added or swapped letter turns a long enough word into the other. */
+function resembles(a: string, b: string): boolean {
+  let at = 0;
+  while (at < a.length && a[at] === b[at]) {
+    at++;
+  }
+  const rest = (word: string, skipped: number): string => word.slice(at + skipped);
+  const isSwap = a[at] === b[at + 1] && a[at + 1] === b[at] && rest(a, 2) === rest(b, 2);
+  return a === b || isSwap || (b.length >= 5 &&
+    (rest(a, 1) === rest(b, 1) || rest(a, 1) === rest(b, 0) || rest(a, 0) === rest(b, 1)));
+}
+
+function checkUnknown(what: string, key: string, known: readonly string[]): void {
+  const word = stem(key);
+  const meant = known.find((option) =>
+    resembles(word, stem(option)) || resembles(key.toLowerCase(), option.toLowerCase()));
+  const means = (spelling: string): boolean =>
+    spelling === word || (spelling.length > 5 && resembles(word, spelling));
+  const advice = meant !== undefined ? `did you mean ${meant}?`
+    : MEANINGS.find(([spellings]) => spellings.split(" ").some(means))?.[1];
+  const message = `${what} has no option ${JSON.stringify(key)}`;
+  if (advice !== undefined) {
+    throw invalid(`${message}; ${advice}`);
+  }
+  if (!warned.has(message) && warned.size < WARNINGS_MAX) {
+    warned.add(message);
+    process.emitWarning(`${message}, and ignores it`, "LockdWarning");
+  }
+}
+
+/**
+ * Refuses options whose mistake could leave a call without its guard, condition, timeout or TTL,
+ * and warns once of other unknown ones.  Those in `required` must have a value if they are present.
+ */
+export function checkOptions(what: string, options: unknown, known: readonly string[],
+  required: readonly string[] = []): void {
+  if (typeof options !== "object" || options === null || Symbol.iterator in options ||
+      options instanceof Promise || options instanceof AbortSignal || options instanceof Date ||
+      ("sequencer" in options && "release" in options)) {
+    throw invalid(`the options of ${what} must be an object with some of ${known.join(", ")}`);
+  }
+  for (const key in options) {
+    if (!known.includes(key)) {
+      checkUnknown(what, key, known);
+    }
+  }
+  for (const key of required) {
+    if (key in options && ((options as Record<string, unknown>)[key] ?? "") === "") {
+      throw invalid(`the option ${key} of ${what} has no value; omit it if you want none`);
+    }
+  }
+}
+
+function isGenerator(value: unknown): boolean {
+  return /Generator(Function)?\]$/.test(Object.prototype.toString.call(value));
+}
+
+const GENERATOR = "a generator would run after the lock's release; consume it within the work";
+
+/** Call before the wait for the lock. */
+export function checkWork(work: unknown): void {
+  if (typeof work !== "function") {
+    throw invalid("the work must be a function, and the options come after it");
+  }
+  if (isGenerator(work)) {
+    throw invalid(GENERATOR);
+  }
+}
+
+/**
+ * Waits for the promises in an array that the work has returned, and refuses generators.  Returns
+ * whether one of the promises was rejected.
+ */
+export async function finish(result: object): Promise<boolean> {
+  const parts: unknown[] = Array.isArray(result) ? result.flat(2) : [result];
+  const outcomes = await Promise.allSettled(parts.filter((part) => part instanceof Promise));
+  if (parts.some((part) => typeof part === "object" && isGenerator(part))) {
+    throw invalid(GENERATOR);
+  }
+  return outcomes.some(({ status }) => status === "rejected");
+}
+
+/** Renews the promises in a result, so that Node reports a rejection that the program ignores. */
+export function unhandled<T>(result: T): T {
+  return (Array.isArray(result) ? result.map(unhandled)
+    : result instanceof Promise ? result.then() : result) as T;
+}
