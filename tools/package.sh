@@ -4,6 +4,7 @@
 # package.sh -- builds Debian packages from the tree; docs/operating/install.md lists them.
 #
 #     tools/package.sh [--lint] [DIR]
+#     tools/package.sh --clients [--go-module PATH] [DIR]
 #     tools/package.sh --version
 #
 # The packages go to DIR, by default build-packages/.  Their version is that of meson.build if the
@@ -11,6 +12,9 @@
 # them, and later commits after earlier ones.  --version only prints it.
 #
 # --lint fails if the compiler warns, or if lintian finds an error or a warning.
+#
+# --clients instead makes a git repository for the Go module and one for the npm package, from
+# which projects can install them.  PATH is the module's path where you publish it (default: lockd).
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -64,10 +68,28 @@ list_files() {
     done
 }
 
+clients() {
+    local module=lockd
+    case ${1:-} in
+    --go-module=*) module=${1#*=} && shift ;;
+    --go-module) module=${2:-} && shift $(($# > 1 ? 2 : 1)) ;;
+    esac
+    [[ $# -le 1 && ${1:-} != -* && -n $module ]] ||
+        die "--clients takes --go-module PATH, and then one folder; see --help" 64
+    command -v npm >/dev/null || need_packages npm || exit 1
+    work=$(mktemp -d)
+    trap 'rm -rf "$work"' EXIT
+    tar -C "$root/libclient/node" -c --exclude=node_modules --exclude=dist . | tar -C "$work" -x
+    (cd "$work" && npm ci --ignore-scripts --no-audit --no-fund --loglevel error &&
+        npm pack --loglevel error) >/dev/null
+    "$root/tools/packaging/repositories.sh" "${1:-$root/build-packages}" "$work"/*.tgz "$module"
+}
+
 lint=false
 case ${1:-} in
--h | --help) sed -n '4,15s/^# \{0,1\}//p' "${BASH_SOURCE[0]}" && exit 0 ;;
+-h | --help) sed -n '4,17s/^# \{0,1\}//p' "${BASH_SOURCE[0]}" && exit 0 ;;
 --version) version && exit 0 ;;
+--clients) clients "${@:2}"; exit ;;
 --lint) lint=true && shift ;;
 -*) die "unknown option $1; see --help" 64 ;;
 esac

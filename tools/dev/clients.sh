@@ -52,9 +52,9 @@ step_build() {
     cp "$root"/tests/clients/go/* "$out/go"
     (cd "$out/go" && go mod edit -replace lockd=./lockd && go build -o driver)
 
-    [ -d "$out/maven" ] || cp -rs /usr/share/maven-repo "$out/maven"
+    cp -rsnT /usr/share/maven-repo "$out/maven"
     maven -Dmaven.test.skip install
-    cp "$out"/maven/lockd/lockd-client/*/*.jar /usr/share/java/gson.jar "$out/java"
+    cp "$out"/source/java/target/lockd-client-*[0-9].jar /usr/share/java/gson.jar "$out/java"
     javac -Xlint:all -Werror -cp "$out/java/*" -d "$out/java" "$root"/tests/clients/java/*.java
 
     cd "$out/source/node"
@@ -63,7 +63,7 @@ step_build() {
         cp package-lock.json node_modules/installed
     fi
     npm pack --loglevel error --pack-destination "$out" >/dev/null
-    cp "$root/tests/clients/node/driver.js" "$out/node"
+    cp "$root"/tests/clients/node/*.js "$out/node"
     npm install --offline --no-audit --no-fund --loglevel error --prefix "$out/node" \
         "$out"/lockd-[0-9]*.tgz >/dev/null
     echo "clients: the packages are in $out"
@@ -84,7 +84,7 @@ step_lint() {
         -sourcepath "$root/libclient/java/src/main/java" \
         "$root"/libclient/java/src/main/java/lockd/{,testing/}*.java
 
-    cp "$root/tests/clients/node/driver.js" "$out/source/node/test"
+    cp "$root"/tests/clients/node/*.js "$out/source/node/test"
     (cd "$out/source/node" && npm run --silent lint)
     echo "clients: 0 findings"
 }

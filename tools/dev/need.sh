@@ -26,7 +26,8 @@ TEST_PACKAGES=("${QUICK_TEST_PACKAGES[@]}" clang libclang-rt-14-dev g++ man-db m
     python3-pytest-xdist mkdocs "${RELEASE_PACKAGES[@]}" "${HAPROXY_PACKAGES[@]}")
 # For the clients in libclient/go and libclient/java.
 CLIENT_PACKAGES=(golang-go go-staticcheck default-jdk-headless maven checkstyle libgoogle-gson-java
-    junit4 libsurefire-java libmaven-{compiler,install,jar,resources}-plugin-java)
+    junit4 libsurefire-java libmaven-{compiler,install,jar,javadoc,resources,source}-plugin-java
+    esbuild)
 # For the linters of the load generators in tests/peers/.
 PEER_LINT_PACKAGES=(golang-go golang-etcd-server-dev libzookeeper-st-dev)
 # For tests/zookeeper/.  Patroni and PostgreSQL are only unpacked, so these are their libraries.
