@@ -101,7 +101,7 @@ if get_option('b_sanitize') == 'none'
   endforeach
 
   # These skip their cases unless tools/dev/clients.sh has built the packages.
-  foreach name : ['cell', 'conformance', 'group', 'guides', 'settings']
+  foreach name : ['scenarios', 'cell', 'conformance', 'group', 'guides', 'settings']
     test('process-client_' + name, python, suite: ['clients', 'slow'], protocol: 'tap',
          args: [process_runner, meson.project_build_root(), 'client_' + name],
          depends: process_needs, timeout: 0)

@@ -18,6 +18,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 # These keep root's privileges.  Their replicas still run without.
 PRIVILEGED = {
     "builds": "configures builds in the tree",
+    "client_scenarios": "runs a name server, and makes mount namespaces",
     "disk": "mounts small file systems",
     "install": "installs from the build's folder",
     "lockctl_users": "starts processes of other users, and makes namespaces",

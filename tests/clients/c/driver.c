@@ -1,19 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * driver.c -- lets the chaos test use liblockd; tests/process/harness/drivers.py has the protocol.
+ * driver.c -- lets tests use liblockd; tests/process/harness/drivers.py has the protocol.
  *
  * It holds one lock at a time, and has contents in `text` instead of base64.
  */
 #include <lockd.h>
 
+#include <dirent.h>
 #include <jansson.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 static struct lockd_client *client;
 static struct lockd_session *session;
 static struct lockd_lock *lock;
+static _Atomic int lock_request; /* The id of the request that has acquired `lock`. */
 static uint32_t lease_ms;
 static int timeout_ms;
 
@@ -36,9 +40,32 @@ static enum lockd_rc start(const json_t *request)
     return rc == LOCKD_OK ? lockd_client_start(client) : rc;
 }
 
+static void on_changed(void *context, struct lockd_session *changed, enum lockd_state state)
+{
+    (void)context;
+    (void)changed;
+    if ((state == LOCKD_JEOPARDY || state == LOCKD_EXPIRED) && lock_request != 0) {
+        printf("{\"lost\":%d}\n", lock_request);
+        fflush(stdout);
+    }
+}
+
+/* Replaces a session that has expired. */
+static enum lockd_rc need_session(void)
+{
+    const struct lockd_session_options options = {
+        .size = sizeof options, .lease_ms = lease_ms, .changed = on_changed};
+    if (session != NULL && lockd_session_state(session) == LOCKD_EXPIRED) {
+        lockd_lock_free(lock);
+        lockd_session_free(session);
+        lock = NULL;
+        session = NULL;
+    }
+    return session != NULL ? LOCKD_OK : lockd_session_open(client, &options, timeout_ms, &session);
+}
+
 static enum lockd_rc acquire(const json_t *request, json_t *result)
 {
-    const struct lockd_session_options lease = {.size = sizeof lease, .lease_ms = lease_ms};
     const struct lockd_lock_options options = {
         .size = sizeof options,
         .parents = true,
@@ -47,33 +74,69 @@ static enum lockd_rc acquire(const json_t *request, json_t *result)
         .mode = json_is_true(json_object_get(request, "shared")) ? LOCKD_SHARED : LOCKD_EXCLUSIVE};
     lockd_lock_free(lock);
     lock = NULL;
-    if (session != NULL && lockd_session_state(session) == LOCKD_EXPIRED) {
-        lockd_session_free(session);
-        session = NULL;
-    }
-    enum lockd_rc rc =
-        session != NULL ? LOCKD_OK : lockd_session_open(client, &lease, timeout_ms, &session);
+    lock_request = 0;
+    enum lockd_rc rc = need_session();
     if (rc == LOCKD_OK) {
         rc = lockd_acquire(session, text_of(request, "name"), &options,
                            number_of(request, "wait_ms"), &lock);
     }
     if (rc == LOCKD_OK) {
         json_object_set_new(result, "token", json_integer((json_int_t)lockd_lock_token(lock)));
+        json_object_set_new(result, "sequencer", json_string(lockd_lock_sequencer(lock)));
+        lock_request = number_of(request, "id");
     }
     return rc == LOCKD_OK && lockd_lock_token(lock) == 0 ? LOCKD_E_EXPIRED : rc;
 }
 
-/* Writes under the lock. */
-static enum lockd_rc put(const json_t *request)
+/* A guard means the lock.  Without one, a write is repeated if its session has expired. */
+static enum lockd_rc put(const json_t *request, json_t *result)
 {
     const char *content = text_of(request, "text");
+    const bool is_guarded = json_object_get(request, "guard") != NULL;
     const struct lockd_op op = {.size = sizeof op,
                                 .type = LOCKD_PUT,
                                 .name = text_of(request, "name"),
                                 .content = content,
                                 .content_size = strlen(content),
-                                .if_lock = lock};
-    return lockd_write(client, session, &op, timeout_ms, /* ret_answer= */ NULL);
+                                .parents = true,
+                                .if_lock = is_guarded ? lock : NULL};
+    struct lockd_answer *answer = NULL;
+    enum lockd_rc rc = is_guarded ? LOCKD_OK : need_session();
+    rc = rc == LOCKD_OK ? lockd_write(client, session, &op, timeout_ms, &answer) : rc;
+    if (rc == LOCKD_E_EXPIRED && !is_guarded && need_session() == LOCKD_OK) {
+        rc = lockd_write(client, session, &op, timeout_ms, /* ret_answer= */ NULL);
+    }
+    json_object_set_new(result, "detail", json_string(answer != NULL ? answer->detail : ""));
+    lockd_answer_free(answer);
+    return rc;
+}
+
+static int count_threads(void)
+{
+    int count = 0;
+    DIR *tasks = opendir("/proc/self/task");
+    for (const struct dirent *task; tasks != NULL && (task = readdir(tasks)) != NULL;) {
+        count += task->d_name[0] != '.';
+    }
+    if (tasks != NULL) {
+        closedir(tasks);
+    }
+    return count;
+}
+
+/* The habit "close".  The kernel may list a thread for a moment after its end. */
+static enum lockd_rc close_client(json_t *result)
+{
+    const enum lockd_rc rc = need_session();
+    lockd_client_free(client);
+    client = NULL;
+    session = NULL;
+    for (int i = 0; i < 1000 && count_threads() > 1; i++) {
+        usleep(10000);
+    }
+    json_object_set_new(result, "faults",
+                        count_threads() == 1 ? json_array() : json_pack("[s]", "threads run"));
+    return rc;
 }
 
 static enum lockd_rc get(const json_t *request, json_t *result)
@@ -97,31 +160,53 @@ static enum lockd_rc execute(const json_t *request, json_t *result)
     }
     return strcmp(op, "connect") == 0 ? start(request)
            : strcmp(op, "lock") == 0  ? acquire(request, result)
-           : strcmp(op, "put") == 0   ? put(request)
+           : strcmp(op, "put") == 0   ? put(request, result)
+           : strcmp(op, "habit") == 0 ? close_client(result)
            : strcmp(op, "get") == 0   ? get(request, result)
                                       : lockd_release(lock, timeout_ms);
 }
 
+static const char *code_of(enum lockd_rc rc)
+{
+    return rc == LOCKD_E_UNKNOWN                             ? "unknown_outcome"
+           : rc == LOCKD_E_UNAVAILABLE                       ? "unavailable"
+           : rc == LOCKD_E_TIMEOUT || rc == LOCKD_E_LOCKED   ? "locked"
+           : rc == LOCKD_E_NOT_HELD || rc == LOCKD_E_EXPIRED ? "not_held"
+           : rc == LOCKD_E_DENIED                            ? "denied"
+                                                             : "failed";
+}
+
+/* Frees the request. */
+static void *answer_request(void *request)
+{
+    json_t *result = json_object(), *id = json_object_get(request, "id");
+    const enum lockd_rc rc = execute(request, result);
+    json_t *reply = rc == LOCKD_OK ? json_pack("{s:O,s:O}", "id", id, "result", result)
+                                   : json_pack("{s:O,s:s,s:O*}", "id", id, "error", code_of(rc),
+                                               "message", json_object_get(result, "detail"));
+    char *text = json_dumps(reply, JSON_COMPACT);
+    puts(text);
+    fflush(stdout);
+    free(text);
+    json_decref(reply);
+    json_decref(result);
+    json_decref(request);
+    return NULL;
+}
+
 int main(void)
 {
-    char line[4096];
-    while (fgets(line, sizeof line, stdin) != NULL) {
-        json_t *request = json_loads(line, 0, /* error= */ NULL), *result = json_object();
-        const enum lockd_rc rc = execute(request, result);
-        json_t *reply = json_pack("{s:O}", "id", json_object_get(request, "id"));
-        if (rc == LOCKD_OK) {
-            json_object_set(reply, "result", result);
-        } else {
-            const char *code = rc == LOCKD_E_UNKNOWN ? "unknown_outcome" : "failed";
-            json_object_set_new(reply, "error", json_string(code));
+    char *line = NULL;
+    for (size_t room = 0; getline(&line, &room, stdin) > 0;) {
+        json_t *request = json_loads(line, 0, /* error= */ NULL);
+        pthread_t thread;
+        if (json_object_get(request, "parallel") == NULL) {
+            answer_request(request);
+        } else if (pthread_create(&thread, /* attributes= */ NULL, answer_request, request) == 0) {
+            pthread_detach(thread);
         }
-        json_dumpf(reply, stdout, JSON_COMPACT);
-        puts("");
-        fflush(stdout);
-        json_decref(reply);
-        json_decref(result);
-        json_decref(request);
     }
+    free(line);
     if (session != NULL) {
         (void)lockd_session_close(session, timeout_ms);
     }

@@ -16,21 +16,21 @@ import (
 type object = map[string]any
 
 type request struct {
-	ID, Of                         int
-	Op, Name, Guard, Cursor, Label string
-	Shared, Ephemeral              bool
-	Places                         int
-	LeaseMS                        int  `json:"lease_ms"`
-	TimeoutMS                      int  `json:"timeout_ms"`
-	DelayMS                        int  `json:"delay_ms"`
-	TTLMS                          int  `json:"ttl_ms"`
-	WaitMS                         *int `json:"wait_ms"`
-	Generation                     *uint64
-	Content                        []byte
-	Generations                    map[string]uint64
-	Contents, Writes               map[string][]byte
-	Exist, Locked                  map[string]bool
-	Reads                          []string
+	ID, Of                               int
+	Op, Name, Guard, Cursor, Label, Kind string
+	Shared, Ephemeral                    bool
+	Places                               int
+	LeaseMS                              int  `json:"lease_ms"`
+	TimeoutMS                            int  `json:"timeout_ms"`
+	DelayMS                              int  `json:"delay_ms"`
+	TTLMS                                int  `json:"ttl_ms"`
+	WaitMS                               *int `json:"wait_ms"`
+	Generation                           *uint64
+	Content                              []byte
+	Generations                          map[string]uint64
+	Contents, Writes                     map[string][]byte
+	Exist, Locked                        map[string]bool
+	Reads                                []string
 }
 
 type server struct {
@@ -137,6 +137,25 @@ func (s *server) execute(ctx context.Context, r *request) (result object, err er
 			return object{"kind": e.Kind, "name": e.Name, "cursor": e.Cursor, "content": e.Content}
 		}))
 		return object{}, err
+	case "connected":
+		return object{"connected": c.Connected()}, nil
+	case "register":
+		return object{}, s.register(ctx, r)
+	case "unregister":
+		err = of.(*lockd.Registration).Close()
+	case "mirror":
+		mirror, err := c.Mirror(ctx, r.Name)
+		s.objects.Store(r.ID, func() (object, error) {
+			if files, ok := <-mirror.C; ok {
+				return object{"files": files}, nil
+			}
+			return nil, mirror.Err()
+		})
+		return object{}, err
+	case "habit":
+		faults := []string{}
+		habits[r.Kind](ctx, c, r.Name, func(fault string) { faults = append(faults, fault) })
+		return object{"faults": faults}, nil
 	case "next":
 		return of.(func() (object, error))()
 	}
@@ -178,11 +197,8 @@ func (s *server) lock(ctx context.Context, r *request) (object, error) {
 		ctx, cancel := context.WithTimeout(ctx, ms(*r.WaitMS))
 		defer cancel()
 		lock, err = s.client.Lock(ctx, r.Name, options...)
-		if errors.Is(err, context.DeadlineExceeded) {
-			err = lockd.ErrLocked
-		}
 	}
-	if errors.Is(err, lockd.ErrLocked) {
+	if errors.Is(err, lockd.ErrLocked) { // Also after a lock-delay.
 		return nil, lockd.ErrLocked
 	} else if err != nil {
 		return nil, err
@@ -190,6 +206,19 @@ func (s *server) lock(ctx context.Context, r *request) (object, error) {
 	s.objects.Store(r.ID, held{lock, lock.Context()})
 	go reportLoss(lock, func() { send(object{"lost": r.ID}) })
 	return object{"token": lock.Token(), "sequencer": lock.Sequencer()}, nil
+}
+
+func (s *server) register(ctx context.Context, r *request) error {
+	registration, err := s.client.Register(ctx, r.Name, r.Content)
+	if err == nil {
+		s.objects.Store(r.ID, registration)
+		go func() {
+			if <-registration.Done(); errors.Is(registration.Err(), lockd.ErrRegistrationLost) {
+				send(object{"lost": r.ID})
+			}
+		}()
+	}
+	return err
 }
 
 func (r *request) writeOptions() []lockd.WriteOption {

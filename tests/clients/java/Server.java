@@ -23,13 +23,16 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.stream.Collectors;
 import lockd.HeldLock;
 import lockd.LockRequest;
 import lockd.LockdClient;
 import lockd.LockdException;
+import lockd.Mirror;
 import lockd.Node;
 import lockd.Observer;
 import lockd.Op;
+import lockd.Registration;
 import lockd.Settings;
 import lockd.Transaction;
 import lockd.Watch;
@@ -43,6 +46,7 @@ final class Server {
   private final Map<Integer, Future<?>> tasks = new ConcurrentHashMap<>();
   private final Map<Integer, HeldLock> locks = new ConcurrentHashMap<>();
   private final Map<Integer, Callable<Object>> streams = new ConcurrentHashMap<>();
+  private final Map<Integer, Registration> registrations = new ConcurrentHashMap<>();
   private volatile LockdClient client;
 
   void serve() {
@@ -93,6 +97,16 @@ final class Server {
             .after(r.has("cursor") ? text(r, "cursor") : "").start();
         streams.put(id, () -> event(watch.take()));
       }
+      case "register" -> {
+        registrations.put(id, client.register(name, bytes(r.get("content"))));
+        registrations.get(id).lost().thenRun(() -> output.println("{\"lost\":" + id + "}"));
+      }
+      case "unregister" -> registrations.get(of).close();
+      case "mirror" -> {
+        Mirror mirror = client.mirror(name);
+        streams.put(id, () -> Map.of("files", mirror.take().entrySet().stream().collect(
+            Collectors.toMap(Map.Entry::getKey, file -> encode(file.getValue().content())))));
+      }
       default -> {
         return query(id, of, name, r);
       }
@@ -113,6 +127,8 @@ final class Server {
       case "list" -> Map.of("names", client.list(name));
       case "txn" -> commit(client.transaction(), r);
       case "leader" -> term(client.leader(name));
+      case "connected" -> Map.of("connected", client.isConnected());
+      case "habit" -> Map.of("faults", new Habits(client, name).run(text(r, "kind")));
       default -> streams.get(of).call();
     };
   }
@@ -120,10 +136,10 @@ final class Server {
   private Object lock(int id, LockRequest request, JsonObject r) throws InterruptedException {
     request.lockDelay(time(r, "delay_ms"));
     if (r.has("shared")) {
-      request.shared();
+      request = request.shared();
     }
     if (r.has("places")) {
-      request.places(r.get("places").getAsInt());
+      request = request.places(r.get("places").getAsInt());
     }
     if (r.has("ephemeral")) {
       request.ephemeral();

@@ -4,10 +4,13 @@
 
 const { createInterface } = require("node:readline");
 const { connect } = require("lockd");
+const habits = require("./habits");
 
 const bytes = (encoded) => Buffer.from(encoded, "base64");
 const encode = (content) => content && Buffer.from(content).toString("base64");
 const map = (object, make) => Object.entries(object ?? {}).map(([name, x]) => make(name, x));
+const defined = (object) =>
+  Object.fromEntries(Object.entries(object).filter(([, value]) => (value ?? null) !== null));
 const print = (line) => process.stdout.write(`${line}\n`);
 
 function found(value, code = "no_node") {
@@ -21,7 +24,7 @@ function serve() {
   let cell;
   const objects = new Map();
   const aborts = new Map();
-  const guarded = (r) => ({ ifGeneration: r.generation, guard: r.guard, ttlMs: r.ttl_ms });
+  const guarded = (r) => defined({ ifGeneration: r.generation, guard: r.guard, ttlMs: r.ttl_ms });
   const term = (leader) => ({ token: leader?.token ?? 0, content: encode(leader?.content) });
   const operations = {
     connect: async (r) => {
@@ -30,8 +33,8 @@ function serve() {
     close: () => cell.close(),
     lock: async (r) => {
       aborts.set(r.id, new AbortController());
-      const options = { shared: r.shared, places: r.places, ephemeral: r.ephemeral,
-        lockDelayMs: r.delay_ms, timeoutMs: r.wait_ms, signal: aborts.get(r.id).signal };
+      const options = defined({ shared: r.shared, places: r.places, ephemeral: r.ephemeral,
+        lockDelayMs: r.delay_ms, timeoutMs: r.wait_ms, signal: aborts.get(r.id).signal });
       const held = r.content !== undefined ? await cell.campaign(r.name, bytes(r.content), options)
         : r.wait_ms !== undefined ? found(await cell.tryLock(r.name, options), "locked")
           : await cell.lock(r.name, options);
@@ -79,6 +82,27 @@ function serve() {
         const event = found((await events.next()).value, "closed");
         return { ...event, content: encode(event.content) };
       });
+    },
+    connected: () => ({ connected: cell.connected }),
+    register: async (r) => {
+      objects.set(r.id, await cell.register(r.name, bytes(r.content)));
+      const { signal } = objects.get(r.id);
+      signal.onabort = () => signal.reason.code !== "closed" && print(`{"lost":${r.id}}`);
+    },
+    unregister: (r) => objects.get(r.of).close(),
+    mirror: async (r) => {
+      const snapshots = (await cell.mirror(r.name))[Symbol.asyncIterator]();
+      objects.set(r.id, async () => {
+        const files = [...found((await snapshots.next()).value, "closed")];
+        return { files: Object.fromEntries(files.map(([name, x]) => [name, encode(x.content)])) };
+      });
+    },
+    habit: async (r) => {
+      const faults = [];
+      for await (const fault of habits[r.kind](cell, r.name)) {
+        faults.push(fault);
+      }
+      return { faults };
     },
     next: (r) => objects.get(r.of)(),
   };

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The clients for Go, Java and Node with one protected cell: locks, files, watches, elections."""
+"""The clients for Go, Java and Node with one protected cell: locks, files, watches, elections,
+registrations and mirrors."""
 
 from __future__ import annotations
 
@@ -13,7 +14,7 @@ from harness.cell import STEADY, shared_cell
 from harness.drivers import LANGUAGES, SHORT_TIMEOUT_MS, connected, fails
 from harness.line_proxy import Gate, LosesAnswer
 from harness.outcome import ok
-from harness.tap import PATIENCE, case, main, wait_for
+from harness.tap import PATIENCE, Threads, case, main, wait_for
 
 NUMBERS = itertools.count()
 
@@ -279,6 +280,109 @@ def _(language, cell, d):
         fails(read, "unavailable", "REFUSED" if language == "Node" else "refused")
         cell.restart_killed()
         assert ask("lock", name=f"{d}/a")["token"] > held["token"]
+
+
+def files(snapshot):
+    return {name: base64.b64decode(content) for name, content in snapshot["files"].items()}
+
+
+def await_files(ask, mirror, expected):
+    while files(ask("next", mirror)) != expected:
+        pass
+
+
+@each("a registration returns after a lost session, and ends when it is replaced or deleted")
+def _(language, cell, d):
+    name = f"{d}/web/a"
+    with connected(language, cell, lease_ms=3000) as ask, connected(language, cell) as other:
+        mirror = other("mirror", name=f"{d}/web")
+        assert files(other("next", mirror)) == {}
+        first = ask("register", name=name, content=b"one")
+        await_files(other, mirror, {"a": b"one"})
+        ask.process.send_signal(signal.SIGSTOP)
+        await_files(other, mirror, {})
+        ask.process.send_signal(signal.SIGCONT)
+        await_files(other, mirror, {"a": b"one"})
+        assert not first.lost.is_set()
+
+        second = other("register", name=name, content=b"two")
+        assert first.lost.wait(10 * PATIENCE)
+        ask("unregister", first)
+        assert ask("get", name=name)["content"] == b"two"
+        ask("delete", name=name)
+        assert second.lost.wait(10 * PATIENCE)
+
+        third = ask("register", name=name, content=b"")
+        ask("unregister", third), ask("unregister", third)
+        assert ask("list", name=f"{d}/web")["names"] == [] and not third.lost.is_set()
+        ask("put", name=name, content=b"permanent")
+        fails(ask.begin("register", name=name, content=b""), "exists", name)
+        fails(ask.begin("register", name="acl/mine", content=b""), "denied")
+
+
+@each("a registration that has timed out leaves no file")
+def _(language, cell, d):
+    with Gate(cell.master(), b"node.open") as gate, connected(language, cell) as other, \
+            connected(language, cell, timeout_ms=SHORT_TIMEOUT_MS, LOCKD_ENDPOINTS=gate.address,
+                      LOCKD_ONLY_GIVEN="1") as ask:
+        watch = other("watch", name=f"{d}/a")
+        fails(ask.begin("register", name=f"{d}/a", content=b""), "unavailable")
+        gate.let_pass()
+        assert [other("next", watch)["kind"] for _ in range(2)] == ["created", "deleted"]
+
+
+@each("a mirror shows transactions whole, with large files and across a failover", seconds=90)
+def _(language, cell, d):
+    def version(number):
+        text = b"%d" % number
+        return {"small": text, "deep/large": text * 5000, f"only{number % 2}": text}
+
+    def write(number):
+        changes = {f"only{1 - number % 2}": None} if number > 0 else {}
+        ask("txn", writes={f"{d}/{name}": content
+                           for name, content in {**version(number), **changes}.items()})
+
+    with connected(language, cell) as ask:
+        write(0)
+        threads = Threads()
+        threads.start(lambda: [write(number) for number in range(1, 150)])
+        mirror, seen = ask("mirror", name=f"/ls/test/{d}"), -1
+        while seen < 149:
+            shown = files(ask("next", mirror))
+            assert shown == version(int(shown["small"])) and int(shown["small"]) >= seen
+            if seen < 50 <= int(shown["small"]):
+                cell.master().kill()
+            seen = int(shown["small"])
+        threads.join()
+        fails(ask.begin("mirror", name=f"{d}/small"), "wrong_kind", f"{d}/small")
+
+
+@each("a mirror of many files is complete, also after more events than a watch queues", seconds=90)
+def _(language, cell, d):
+    names = [f"{number % 3}/{number}" for number in range(4500)]
+    with connected(language, cell, timeout_ms=60000) as ask, cell.client() as client:
+        mirror = ask("mirror", name=d)
+        ask.process.send_signal(signal.SIGSTOP)
+        for at in range(0, len(names), 100):
+            client.call("node.txn", then=[
+                {"op": "put", "name": f"/ls/local/{d}/{name}", "content": name, "parents": True}
+                for name in names[at:at + 100]])
+        ask.process.send_signal(signal.SIGCONT)
+        expected = {name: name.encode() for name in names}
+        await_files(ask, mirror, expected)
+        assert files(ask("next", ask("mirror", name=d))) == expected
+
+
+@each("an idle client shows whether it is connected", count=1)
+def _(language, cell, d):
+    with connected(language, cell) as ask:
+        assert ask("connected")["connected"]
+        cell.master().kill()
+        wait_for("the outage", lambda: not ask("connected")["connected"])
+        cell.restart_killed()
+        wait_for("the new connection", lambda: ask("connected")["connected"])
+        ask("close")
+        assert not ask("connected")["connected"]
 
 
 main()

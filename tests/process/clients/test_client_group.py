@@ -23,6 +23,8 @@ def leader_moves(language):
             waiter = ask.begin("lock", name=f"{d}/leader", content=b"two")
             watch, leaders = ask("watch", name=f"{d}/files"), ask("observe", name=f"{d}/leader")
             assert ask("next", leaders)["content"] == b"one"
+            registration = ask("register", name=f"{d}/web/a", content=b"1")
+            mirror = ask("mirror", name=f"{d}/web")
             group.ctl("group", "remove", "west")
             group.kill("west")
             # The lock must outlast the lease in the cell that is gone.
@@ -35,6 +37,10 @@ def leader_moves(language):
             group.ctl("group", "remove", group.owner(d).name)
             ask("release", leader)
             assert waiter["token"] > leader["token"] and not leader.lost.is_set()
+            assert ask("get", name=f"{d}/web/a")["generation"] == 1
+            assert not registration.lost.is_set()
+            ask("unregister", registration)
+            wait_for("an empty mirror", lambda: not ask("next", mirror)["files"])
             wait_for("the next leader", lambda: ask("next", leaders)["content"] == b"two")
 
 
@@ -95,7 +101,7 @@ def busy_moves(language):
 
 
 for each in LANGUAGES:
-    case(f"{each}: a leader, a waiter and a watch move twice, and their first cell is shut down",
+    case(f"{each}: locks, watches and a registration move twice, and their first cell ends",
          90)(lambda x=each: leader_moves(x))
     case(f"{each}: guards, transactions and a session's end span cells; acl/ is at the root")(
         lambda x=each: across_cells(x))

@@ -9,8 +9,12 @@ tools/dev/clients.sh builds those for Go, Java and Node.  Each has three modes:
 
 A request is a line of JSON with an `id`, an `op` and arguments.  `of` is the id of an earlier
 request, and contents are in base64.  The reply has the `id`, and a `result` or an `error` and its
-`message`.  {"lost":ID} reports that the library has announced the loss of a lock.  The drivers for
-C and Python only serve, one request at a time, and have only the operations that chaos needs.
+`message`.  {"lost":ID} reports that the library has announced the loss of a lock or registration.
+The operation `habit` does what programs in that language do, and returns the `faults` it has found.
+
+The drivers for C, Python and lockctl only serve, and have only the operations that chaos and the
+scenarios need.  Those for C and Python hold one lock, and execute one request at a time unless it
+is `parallel`.
 """
 
 from __future__ import annotations
@@ -27,10 +31,11 @@ import threading
 from typing import Any, Mapping, Sequence
 
 from harness.cell import Cell
-from harness.programs import BUILD, environment
+from harness.programs import BUILD, LOCKCTL, environment
 from harness.tap import PATIENCE, Skip
 
 LANGUAGES = ("Go", "Java", "Node")
+LIBRARIES = ("C", "Python", *LANGUAGES, "lockctl")
 PACKAGES = BUILD / "clients"
 SOURCES = pathlib.Path(__file__).resolve().parents[2] / "clients"
 QUICK_JVM = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData")
@@ -49,6 +54,7 @@ def command(language: str, jvm: Sequence[str] = QUICK_JVM) -> list[str]:
         "C": [BUILD / "tests" / "clients" / "driver"],
         "Python": ["env", f"PYTHONPATH={BUILD}/libclient/python", sys.executable, "-B",
                    SOURCES / "python" / "driver.py"],
+        "lockctl": [sys.executable, "-B", SOURCES / "lockctl" / "driver.py", LOCKCTL],
     }
     return [str(word) for word in words[language]]
 
@@ -81,9 +87,9 @@ class Driver(contextlib.AbstractContextManager):
     """A driver that serves.  `under` are the words before its command."""
 
     def __init__(self, language: str, variables: Mapping[str, str], under: Sequence[str] = (),
-                 **options: Any) -> None:
+                 jvm: Sequence[str] = QUICK_JVM, **options: Any) -> None:
         self.process = subprocess.Popen(
-            [*under, "setpriv", "--pdeathsig", "KILL", *command(language), "serve"],
+            [*under, "setpriv", "--pdeathsig", "KILL", *command(language, jvm), "serve"],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment(variables), **options)
         self.requests: dict[int, Request] = {}
         self.ids = itertools.count(1)

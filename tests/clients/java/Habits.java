@@ -1,0 +1,257 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import java.lang.management.ManagementFactory;
+import java.lang.reflect.Field;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
+import java.util.logging.Logger;
+import java.util.stream.Stream;
+import lockd.HeldLock;
+import lockd.LockRequest;
+import lockd.LockdClient;
+import lockd.LockdException;
+import lockd.Mirror;
+import lockd.Watch;
+import lockd.WriteOption;
+
+/** What programs do to the library. Each habit notes the faults that it finds. */
+final class Habits {
+  private static final Logger LOGGER = Logger.getLogger("lockd");
+  private static Object[] ballast;
+
+  private final List<String> faults = new ArrayList<>();
+  private final LockdClient client;
+  private final String name;
+
+  Habits(LockdClient client, String name) {
+    this.client = client;
+    this.name = name;
+  }
+
+  List<String> run(String kind) throws Exception {
+    switch (kind) {
+      case "misuse" -> misuse();
+      case "unused" -> unused();
+      case "reused" -> reused();
+      case "unfinished" -> unfinished();
+      case "nested" -> nested();
+      case "callbacks" -> callbacks();
+      case "no_threads" -> noThreads();
+      case "no_memory" -> noMemory();
+      case "interrupts" -> interrupts();
+      case "close" -> close();
+      case "iterator" -> iterator();
+      default -> throw new IllegalArgumentException(kind);
+    }
+    return faults;
+  }
+
+  private void expect(boolean holds, String fault) {
+    if (!holds) {
+      faults.add(fault);
+    }
+  }
+
+  private void refused(String what, Callable<?> misuse) throws Exception {
+    try {
+      misuse.call();
+      faults.add(what);
+    } catch (LockdException e) {
+      expect(e.is(LockdException.INVALID), what + ": " + e);
+    } catch (NullPointerException | IllegalStateException expected) {
+      // As loud.
+    }
+  }
+
+  private void misuse() throws Exception {
+    final String held = client.lock(name + "-lock").acquire().sequencer();
+    refused("a null guard", () -> client.put(name, "", WriteOption.ifHeld(null)));
+    refused("an empty guard", () -> client.put(name, "", WriteOption.ifHeld("")));
+    refused("a null option", () -> client.put(name, "", (WriteOption) null));
+    refused("two guards",
+        () -> client.put(name, "", WriteOption.ifHeld(held + "0"), WriteOption.ifHeld(held)));
+    refused("a tiny TTL", () -> client.put(name, "", WriteOption.ttl(Duration.ofNanos(30))));
+    refused("a tiny delay", () -> client.lock(name).lockDelay(Duration.ofNanos(30)).acquire());
+    refused("a null timeout", () -> client.lock(name).tryAcquire(null));
+  }
+
+  private static List<String> warnings() {
+    List<String> warnings = new CopyOnWriteArrayList<>();
+    LOGGER.setFilter(line -> !warnings.add(line.getMessage()));
+    return warnings;
+  }
+
+  private void unused() throws Exception {
+    final List<String> warnings = warnings();
+    client.lock(name).shared().acquire().close();
+    client.close();
+    expect(warnings.isEmpty(), "a false warning: " + warnings);
+    try (LockdClient other = LockdClient.connect()) {
+      other.lock(name);
+    }
+    expect(warnings.toString().contains("locks nothing"), "no warning at the close");
+    warnings.clear();
+    try (LockdClient other = LockdClient.connect()) {
+      for (other.lock(name); warnings.isEmpty(); Thread.sleep(50)) {
+        System.gc();
+      }
+    }
+  }
+
+  private void reused() throws Exception {
+    LockRequest both = client.lock(name);
+    both.shared().acquire().close();
+    refused("a writer after a reader", both::acquire);
+
+    LockRequest writers = client.lock(name);
+    final LockRequest readers = writers.shared();
+    FutureTask<?> write = new FutureTask<>(() -> {
+      refused("a writer before any reader", writers::acquire);
+      return null;
+    });
+    new Thread(write).start();
+    write.get();
+    LockRequest changed = client.lock(name);
+    changed.shared();
+    List<String> warnings = warnings();
+    for (LockRequest request : List.of(readers, readers, changed, changed)) {
+      expect(request.acquire().sequencer().contains("shared"), "a reader isn't shared");
+    }
+    expect(warnings.size() == 1, "the ignored result has caused the warnings " + warnings);
+  }
+
+  private void unfinished() throws Exception {
+    var later = CompletableFuture.delayedExecutor(200, TimeUnit.MILLISECONDS);
+    List<CompletableFuture<Boolean>> steps =
+        client.withLock(name, lock -> List.of(CompletableFuture.supplyAsync(lock::isValid, later)));
+    expect(steps.get(0).get(), "a future");
+    refused("a stream", () -> client.withLock(name, lock -> Stream.of(1)));
+    expect(client.lock(name).tryAcquire(Duration.ZERO).isPresent(), "the lock wasn't released");
+  }
+
+  private void nested() throws Exception {
+    try {
+      client.withLock(name + "/outer", outer -> {
+        try {
+          client.withLock(name + "/inner", inner -> new CompletableFuture<>().get());
+        } catch (LockdException e) {
+          expect(e.is("lock_lost") && e.getCause() instanceof InterruptedException, e.toString());
+        }
+        expect(Thread.currentThread().isInterrupted(), "the interrupt was swallowed");
+        return null;
+      });
+      faults.add("the outer loss wasn't reported");
+    } catch (LockdException e) {
+      expect(e.is("lock_lost") && !Thread.interrupted(), "the interrupt outlasts the lock");
+    }
+  }
+
+  private void callbacks() throws Exception {
+    CompletableFuture<Void> end = new CompletableFuture<>();
+    client.lock(name + "/0").acquire().lost().thenRun(end::join);
+    HeldLock lock = client.lock(name + "/1").acquire();
+    final CompletableFuture<String> told = lock.lost().thenApply(reason -> reason);
+    lock.lost().cancel(true);
+    client.lock(name + "/inner").acquire().lost().thenRun(end::join);
+    expect(told.get().contains("is lost"), "no reason");
+    end.complete(null);
+  }
+
+  private static Object member(Object object, String... path) throws Exception {
+    for (String step : path) {
+      Field field = object.getClass().getDeclaredField(step);
+      field.setAccessible(true);
+      object = field.get(object);
+    }
+    return object;
+  }
+
+  /** The operating system's limits don't apply to root, so this makes the pools fail. */
+  private void noThreads() throws Exception {
+    for (Object pool : List.of(member(client, "engine", "threads", "pool"),
+        member(client, "engine", "reporter", "callbacks", "pool"))) {
+      ((ThreadPoolExecutor) pool).setKeepAliveTime(1, TimeUnit.NANOSECONDS);
+      ((ThreadPoolExecutor) pool).setThreadFactory(work -> {
+        throw new OutOfMemoryError("unable to create native thread");
+      });
+    }
+  }
+
+  /** The heap stays full until the holder is interrupted. Afterwards, the client must work. */
+  private void noMemory() throws Exception {
+    HeldLock lock = client.lock(name + "/full").interruptOnLoss().acquire();
+    final CompletableFuture<String> lost = lock.lost();
+    LockSupport.parkNanos(System.nanoTime() % 2); // Links both calls while there is memory.
+    Thread self = Thread.currentThread();
+    for (long end = System.nanoTime() + 60_000_000_000L;
+        !self.isInterrupted() && System.nanoTime() < end; LockSupport.parkNanos(20_000_000)) {
+      try {
+        while (!self.isInterrupted()) {
+          ballast = new Object[] {ballast};
+        }
+      } catch (OutOfMemoryError expected) {
+        // The program survives that.
+      }
+    }
+    ballast = null;
+    expect(Thread.interrupted(), "the holder wasn't interrupted");
+    lost.get();
+  }
+
+  private static Stream<Thread> threads() {
+    return Thread.getAllStackTraces().keySet().stream()
+        .filter(thread -> thread.getName().startsWith("lockd"));
+  }
+
+  private void interrupts() throws Exception {
+    Mirror mirror = client.mirror(name);
+    for (int i = 0; i < 5; i++) {
+      threads().forEach(Thread::interrupt);
+      Thread.sleep(60);
+    }
+    client.put(name + "/after", "");
+    while (!mirror.take().containsKey("after")) {
+      expect(!Thread.interrupted(), "interrupted");
+    }
+  }
+
+  private void close() throws Exception {
+    client.lock(name + "/lock").acquire().lost();
+    client.watch(name).start();
+    client.mirror(name);
+    client.register(name + "/file", "");
+    client.close();
+    threads().forEach(thread -> faults.add(thread + " still runs"));
+  }
+
+  private void iterator() throws Exception {
+    Watch watch = client.watch(name).start();
+    closeDuring(watch, watch::take);
+    Mirror mirror = client.mirror(name);
+    mirror.take();
+    closeDuring(mirror, mirror::take);
+  }
+
+  /** Before Java 24, a virtual thread that waits in a monitor keeps its carrier thread. */
+  private void closeDuring(AutoCloseable source, Callable<?> take) throws Exception {
+    Thread taker = new Thread(new FutureTask<>(take), "taker");
+    taker.start();
+    while (taker.getState() != Thread.State.TIMED_WAITING) {
+      Thread.sleep(10);
+    }
+    expect(LockSupport.getBlocker(taker) != null
+        && Stream.of(ManagementFactory.getThreadMXBean().dumpAllThreads(true, false)).noneMatch(
+            info -> info.getThreadName().equals("taker") && info.getLockedMonitors().length > 0),
+        "a taker waits in a monitor");
+    source.close();
+    taker.join();
+  }
+}

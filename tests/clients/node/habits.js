@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: Apache-2.0
+// What programs do to the npm package.  Each habit yields the faults that it has found.
+"use strict";
+
+const { once } = require("node:events");
+const { Readable } = require("node:stream");
+const { setImmediate: breathe, setTimeout: sleep } = require("node:timers/promises");
+const { connect } = require("lockd");
+
+const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+
+async function* accepted(misuses) {
+  for (const misuse of misuses) {
+    yield* await misuse().then(() => [`${misuse}`],
+      (error) => error.code === "invalid_params" ? [] : [`${misuse}: ${error}`]);
+  }
+}
+
+module.exports = {
+  async *misuse(cell, name) {
+    const held = await cell.lock(`${name}-lock`);
+    const put = (options) => cell.put(name, "x", options);
+    const then = [{ put: name, content: "x" }];
+    for (const options of [held, held.sequencer, held.signal, 5000, null, [held], () => {},
+      ...[undefined, null, "", Promise.resolve(held)].map((guard) => ({ guard })),
+      ...["ifGeneration", "ttlMs"].map((key) => ({ [key]: undefined })),
+      ...["ifHeld", "held", "if_lock", "gaurd", "Guard", "generation", "ifGeneraton", "if", "ttl",
+        "TTL", "ttl_ms", "ttlSeconds", "timeout", "timeoutMS", "timoutMs", "ephemeral", "leaseMs"]
+        .map((key) => ({ [key]: 1 }))]) {
+      for await (const fault of accepted([() => put(options)])) {
+        yield `${fault} with ${Object.entries(Object(options))}`;
+      }
+    }
+    yield* accepted([
+      () => cell.transact({ then }, { guard: held }),
+      () => cell.transact({ guard: held, then }),
+      () => cell.transact({ when: [{ held }], then }),
+      () => cell.transact({ if: undefined, then }),
+      () => cell.transact({ if: [{}], then }),
+      () => cell.transact({ if: [{ held: undefined }], then }),
+      () => cell.transact({ if: [{ name, exists: false, generation: undefined }], then }),
+      () => cell.transact({ then: [{ ...then[0], ifHeld: held }] }),
+      () => cell.transact({ then: [{ ...then[0], get: name }] }),
+      () => cell.delete(name, { ttlMs: 5000 }),
+      () => cell.lock(name, { timeout: 1 }),
+      () => cell.lock(name, { timeoutMs: undefined }),
+      () => cell.lock(name, { ttl: 5000 }),
+      () => cell.lock(name, () => {}),
+      () => cell.tryLock(name, 5000),
+      () => cell.withLock(name, {}, () => {}),
+      () => cell.watch(name, { timeoutMs: 1 }),
+      () => cell.register(name, "x", { ttlMs: 5000 }),
+      () => connect({ lease: 3000 }),
+    ]);
+    const warnings = [];
+    process.removeAllListeners("warning").on("warning", ({ message }) => warnings.push(message));
+    for (const requestId of [1, 2]) {
+      await cell.stat(name, { requestId, signal: undefined, timeoutMs: undefined });
+    }
+    if (warnings.length !== 1 || !warnings[0].includes("requestId")) {
+      yield `the warnings are ${warnings}`;
+    }
+  },
+
+  async *reused(cell, name) {
+    const options = Object.freeze({});
+    await (await cell.tryLock(name, { ...options, shared: true })).release();
+    const { sequencer } = await cell.lock(name, options);
+    yield* sequencer.includes("exclusive") ? [] : [sequencer];
+  },
+
+  async *unfinished(cell, name) {
+    const [step] = await cell.withLock(name, (held) => [sleep(200).then(() => held.valid)]);
+    yield* await step ? [] : ["an array of promises"];
+    const [failed] = await cell.withLock(name, () => [Promise.reject(new Error("mine"))]);
+    yield* await failed.then(() => ["a lost rejection"], () => []);
+    yield* accepted([
+      () => cell.withLock(name, async function* () {}),
+      () => cell.withLock(name, () => (function* () {})()),
+      () => cell.withLeadership(name, "", async () => (async function* () {})()),
+    ]);
+    await (await cell.withLock(name, () => cell.observe(name))).return();
+  },
+
+  async *nested(cell, name) {
+    let wasTold = false;
+    const outcome = await cell.withLock(`${name}/outer`, async (outer) => {
+      await cell.withLock(`${name}/inner`, ({ signal }) => once(signal, "abort")).catch(() => {});
+      wasTold = outer.signal.aborted;
+    }).catch((error) => error.code);
+    yield* wasTold && outcome === "lock_lost" ? [] : ["the outer loss was swallowed"];
+  },
+
+  async *callbacks(cell, name) {
+    process.on("uncaughtException", () => {});
+    const told = [];
+    for (const each of ["0", "1", "inner"]) {
+      const { signal } = await cell.lock(`${name}/${each}`);
+      signal.addEventListener("abort", () => JSON.parse(""));
+      told.push(once(signal, "abort"));
+    }
+    yield* (await Promise.all(told)).filter((events) => events.length === 0);
+  },
+
+  async *close(own, name) {
+    await own.close();
+    const resources = () => process.getActiveResourcesInfo().filter((kind) => /Timeout/.test(kind));
+    const cell = await connect();
+    await cell.lock(`${name}/lock`);
+    const waiting = cell.lock(`${name}/lock`, { timeoutMs: 60_000 }).catch((error) => error.code);
+    const [, registration] = await Promise.all([cell.mirror(name), cell.register(`${name}/f`, "")]);
+    await cell[Symbol.asyncDispose]();
+    await breathe();
+    yield* resources();
+    yield* await waiting === "closed" && registration.signal.reason?.code === "closed" ? []
+      : ["a call or the registration hasn't ended"];
+  },
+
+  async *iterator(cell, name) {
+    const stream = Readable.from(await cell.watch(name)).resume();
+    const mirror = await cell.mirror(name);
+    const loops = [await cell.watch(name), cell.observe(name), mirror]
+      .map((each) => each[Symbol.asyncIterator]());
+    await Promise.all(loops.slice(1).map((loop) => loop.next()));
+    const pending = loops.map((loop) => loop.next());
+    await sleep(100);
+    await Promise.all([once(stream.destroy(new Error("left")), "close").catch(() => {}),
+      ...loops.map((loop) => loop.return())]);
+    mirror.close();
+    yield* (await Promise.all(pending)).filter(({ done }) => !done).map(JSON.stringify);
+  },
+
+  async *busy_loop(_, name) {
+    const cell = await connect();
+    const held = await cell.lock(name);
+    await sleep(1400); // The first KeepAlive is then due just after a step has begun.
+    for (let step = 0; step < 6 && held.valid; step++) {
+      await breathe();
+      block(2500);
+    }
+    await breathe();
+    yield* held.valid ? [] : ["the lock is lost"];
+    await cell.close();
+  },
+};
