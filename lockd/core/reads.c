@@ -362,10 +362,15 @@ static enum lease_rc answer_check(const struct service *s, const struct pending_
 }
 
 /* The session may have ended in the meantime.  Its secret can't have changed. */
-static enum lease_rc answer_denied(const struct service *s, uint64_t session)
+static enum lease_rc answer_denied(const struct service *s, uint64_t session,
+                                   struct service_reply *reply)
 {
     struct lease_session known;
-    return lease_session_get(s->state, session, &known) ? LEASE_DENIED : LEASE_NO_SESSION;
+    if (!lease_session_get(s->state, session, &known)) {
+        return LEASE_NO_SESSION;
+    }
+    reply->detail = "not allowed without the session's key";
+    return LEASE_DENIED;
 }
 
 /* Does the request expect another instance than the node at the path? */
@@ -388,7 +393,7 @@ static enum lease_rc answer_op(struct service *s, const struct pending_read *rea
                                struct service_reply *reply)
 {
     if (read->denied_session != 0) {
-        return answer_denied(s, read->denied_session);
+        return answer_denied(s, read->denied_session, reply);
     }
     if (read->op == OP_LOCK_LIST && !read->named) {
         locks_list_all(s, read->principal, read->page_cursor, read->limit, reply);

@@ -31,7 +31,8 @@ ERRORS = {
     "unknown_outcome": (-32000, "it may or may not have been executed"),
     "session_expired": (-32000, "the session has ended"),
     "denied": (-32000, "not allowed"),
-    "bad_name": (-32000, "the name is not valid"),
+    "bad_name": (-32000, "the name is not valid: a full name looks like /ls/local/a/b, and has no "
+                         "control character and no component that is empty, . or .."),
     "conflict": (-32000, "this session and handle hold or await the lock already"),
     "locked": (-32000, "the lock is held"),
     "not_held": (-32000, "the lock is not held with this token"),
