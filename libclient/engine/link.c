@@ -88,6 +88,11 @@ size_t link_unsent(const struct link *l)
     return l->out.size - l->out_sent;
 }
 
+bool link_is_uploading(const struct link *l)
+{
+    return l->in.size > 0 && l->in.data[l->in.size - 1] == ' ' && l->in.data[0] == ' ';
+}
+
 /* Whether a call, session or watch needs the master. */
 static bool needs_master(const struct engine *e)
 {

@@ -71,6 +71,8 @@ void link_free(struct engine *e);
 
 bool link_connected(const struct link *l);
 size_t link_unsent(const struct link *l); /* In bytes. */
+/* Whether the replica's last bytes were the blanks that show the progress of a long request. */
+bool link_is_uploading(const struct link *l);
 /* The timeout for a replica that has accepted a connection, and so isn't gone. */
 uint64_t link_patient_timeout_ms(const struct engine *e);
 

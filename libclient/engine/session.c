@@ -125,11 +125,13 @@ static uint64_t next_change_ms(const struct lockd_session *s)
 
 static uint64_t keepalive_timer_ms(const struct lockd_session *s)
 {
+    const struct link *l = &s->engine->link;
     switch (s->keepalive->state) {
     case CALL_IDLE:
         return s->next_keepalive_ms;
-    case CALL_SENT:
-        return s->keepalive->sent_ms + s->lease_ms / TIMEOUTS_PER_LEASE;
+    case CALL_SENT: /* It may still be behind a long request. */
+        return max_of(s->keepalive->sent_ms, link_is_uploading(l) ? l->received_ms : 0) +
+               s->lease_ms / TIMEOUTS_PER_LEASE;
     case CALL_UNSENT:
     case CALL_PAUSED:
         break;

@@ -32,7 +32,8 @@ enum {
 };
 
 /* How long a connection may be silent while an answer is due.  While one-shot commands are
- * unanswered, the full timeout applies, since leaving would make their outcomes unknown.
+ * unanswered, the full timeout applies, since leaving would make their outcomes unknown.  It
+ * also applies during a slow upload, which stalls whenever a packet is lost.
  *
  * A new master first receives the unanswered requests of all clients again.  Acquires that wait
  * get no reply, and a probe comes behind them.  A client that left would send them all again. */
@@ -44,7 +45,7 @@ uint64_t silence_timeout_ms(const struct engine *e, uint64_t now_ms)
         return link_patient_timeout_ms(e);
     }
     const uint64_t ms = (uint64_t)SILENCE_MS << e->link.silence_doublings;
-    return e->one_shots > 0 || ms > limit_ms ? limit_ms : ms;
+    return e->one_shots > 0 || link_is_uploading(&e->link) || ms > limit_ms ? limit_ms : ms;
 }
 
 bool silence_is_answering(struct engine *e, uint64_t now_ms)
