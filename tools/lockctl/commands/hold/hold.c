@@ -40,6 +40,7 @@ enum {
     STATUS_KILLED = 128 + SIGKILL,
     STOPPED_MS = 500, /* If a wait takes so much longer, lockctl was stopped. */
     CLOSE_LOST_SESSION_MS = 1000,
+    CLOSE_IN_OUTAGE_MS = 500, /* Enough for most failovers. */
 };
 
 /* -------------------------------------------------------------------- closing */
@@ -76,10 +77,15 @@ static void close_session(struct hold *h, int exit_code, uint64_t timeout_ms)
     }
 }
 
-/* After the lease, the session ends even if the cell doesn't answer. */
+/* After the lease, the session ends even if the cell doesn't answer.  A wait that has ended during
+ * an outage shouldn't exceed its timeout by that long. */
 void hold_release(struct hold *h, int exit_code)
 {
-    close_session(h, exit_code, min_of(h->ctl->timeout_ms, h->lease_ms));
+    char trouble[512];
+    lockd_client_trouble(h->ctl->client, trouble, sizeof trouble);
+    const bool has_failed = h->phase == HOLD_WAITING && trouble[0] != '\0';
+    close_session(h, exit_code,
+                  has_failed ? CLOSE_IN_OUTAGE_MS : min_of(h->ctl->timeout_ms, h->lease_ms));
 }
 
 /* Ends this process as if it had been killed: the supervisor stops the command, and the lock
