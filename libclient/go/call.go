@@ -100,9 +100,6 @@ func (k *call) check() *Error {
 		return kind("cancelled", "the request is no longer needed")
 	case k.session != nil && k.session.endReason != "":
 		return kind(codeExpired, k.session.endReason)
-	case k.session != nil && !k.pinned && !k.lostAttempt && now() >= k.session.leaseUntil:
-		// If the session has expired, a lost reply would leave the outcome unknown for good.
-		return retryable("the cell hasn't renewed the session")
 	}
 	return nil
 }
@@ -113,9 +110,7 @@ func (k *call) attempt(ctx context.Context) (*result, *Error) {
 	setDefault(&k.cell, c.routes[k.top])
 	setDefault(&k.cell, c.home)
 	err, l := k.check(), k.cell.current()
-	if k.isQueued = false; l == nil && err != nil && err.data.Retry == "same" {
-		err = nil // The search for the master has a better explanation.
-	}
+	k.isQueued = false
 	setDefault(&k.session, k.cell.live(k.purpose))
 	c.mu.Unlock()
 	if err == nil && l == nil {
@@ -229,6 +224,10 @@ func (k *call) stamp() ([]byte, *Error) {
 	defer k.client.mu.Unlock()
 	if err := k.check(); err != nil {
 		return nil, err
+	}
+	if k.purpose == forWrites && !k.lostAttempt && now() >= k.session.leaseUntil {
+		// If the session has expired, a lost reply would leave the outcome unknown for good.
+		return nil, retryable("the cell hasn't renewed the session")
 	}
 	if k.before != nil {
 		k.before()

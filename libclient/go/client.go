@@ -49,6 +49,8 @@ type Client struct {
 	routes   map[string]*cell
 	sessions map[*session]bool
 	locks    map[*Lock]bool // Those that are held or awaited.
+
+	registrations map[string]*Registration // The last of each name, until its handle is closed.
 	bindings
 }
 
@@ -58,7 +60,7 @@ func Connect(ctx context.Context, config Config) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{config: config, routes: map[string]*cell{}, sessions: map[*session]bool{},
-		locks: map[*Lock]bool{}}
+		locks: map[*Lock]bool{}, registrations: map[string]*Registration{}}
 	c.life, c.end = context.WithCancel(context.Background())
 	c.home = c.addCell(splitList(config.Endpoints), "")
 	ctx, cancel := c.limit(ctx)

@@ -4,13 +4,8 @@ package lockd
 
 import (
 	"context"
-	"strings"
 	"sync"
-)
-
-const (
-	batchReads = 64
-	batchBytes = 256 * 1024 // More would delay the replies to KeepAlives.
+	"time"
 )
 
 // A Snapshot has the contents of the files below a directory, by their names from there. It shows
@@ -53,7 +48,7 @@ func (c *Client) Mirror(ctx context.Context, name string) (*Mirror, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &tree{watch: w, mustList: true}
+	t := &tree{watch: w, hasGap: true}
 	if err := t.settle(start); err != nil {
 		w.close()
 		return nil, err
@@ -70,9 +65,11 @@ func (m *Mirror) follow(ctx context.Context, t *tree, snapshots chan Snapshot) {
 	defer t.watch.close()
 	var err error
 	for err == nil {
-		if err = t.watch.wait(ctx); err == nil {
+		timer := time.NewTimer(t.listAt - now())
+		if err = t.watch.wait(ctx, timer.C); err == nil {
 			err = t.settle(ctx)
 		}
+		timer.Stop()
 		if err == nil && t.hasChanged {
 			m.publish(t, snapshots)
 		}
@@ -99,150 +96,4 @@ func (m *Mirror) publish(t *tree, snapshots chan Snapshot) {
 	default:
 	}
 	snapshots <- snapshot
-}
-
-// A tree is a mirror's working copy. It reads on the link of its watch, where an event arrives
-// before any reply that shows its effect, and no reply divides the events of one transaction.
-type tree struct {
-	watch      *watch
-	files      map[string]copied
-	unread     map[string]int // The sizes of the files whose content must be read.
-	revision   uint64         // Of the last event.
-	mustList   bool
-	hasChanged bool
-}
-
-type copied struct {
-	content []byte
-	readAt  uint64 // The file's revision if it was read, so that earlier events are skipped.
-}
-
-// settle brings the copy to a state that the cell has had.
-func (t *tree) settle(ctx context.Context) error {
-	for {
-		l, err := t.watch.ensure(ctx)
-		if err != nil {
-			return err
-		}
-		failure := t.catchUp(ctx, l)
-		if failure == nil {
-			return nil
-		}
-		if failure.cause != nil || failure.data.Retry == "no" {
-			return failure
-		}
-		t.mustList = true // The reads may be ahead of the events.
-		pause(ctx, repeatPause)
-	}
-}
-
-func (t *tree) catchUp(ctx context.Context, l *link) (err *Error) {
-	for err == nil {
-		switch err = t.apply(l, anyRevision); {
-		case err != nil:
-		case t.mustList:
-			t.files, t.unread = map[string]copied{}, map[string]int{}
-			t.mustList, t.hasChanged = false, true
-			err = t.list(ctx, l, "")
-		case len(t.unread) > 0:
-			err = t.read(ctx, l)
-		default: // The reply follows all events of the last event's transaction.
-			if _, err = t.await(ctx, "", l.send("node.stat", t.params(""))); err == nil {
-				err = t.apply(l, t.revision)
-			}
-			if !t.mustList && len(t.unread) == 0 {
-				return err
-			}
-		}
-	}
-	return err
-}
-
-// apply takes the events up to a revision. It fails if the watch has left the link.
-func (t *tree) apply(l *link, revision uint64) *Error {
-	changes, current := t.watch.take(revision)
-	depth := strings.Count(t.watch.name, "/") + 1
-	for _, e := range changes {
-		t.revision = e.Revision
-		t.mustList = t.mustList || e.Kind == "gap" || e.Kind == "acl_changed"
-		parts := strings.SplitN(e.Name, "/", depth+1) // The cell's name may differ from "local".
-		if t.mustList || e.isDir || len(parts) <= depth || e.Revision <= t.files[parts[depth]].readAt {
-			continue
-		}
-		switch t.hasChanged = true; {
-		case e.Kind == "deleted":
-			delete(t.files, parts[depth])
-		case e.Content == nil:
-			t.unread[parts[depth]] = e.size
-		default:
-			t.files[parts[depth]] = copied{content: e.Content}
-		}
-	}
-	if current != l || l == nil {
-		return retryable("the watch has paused")
-	}
-	return nil
-}
-
-func (t *tree) list(ctx context.Context, l *link, directory string) *Error {
-	for p := t.params(directory); ; {
-		page, err := t.await(ctx, directory, l.send("node.list", p))
-		if page == nil {
-			return err
-		}
-		for _, entry := range page.Entries {
-			p["after"] = entry.Name
-			name := strings.TrimPrefix(directory+"/"+entry.Name, "/")
-			if entry.Stat != nil && entry.Stat.Kind != "directory" {
-				t.unread[name] = entry.Stat.Size
-			} else if entry.Stat != nil {
-				if err := t.list(ctx, l, name); err != nil {
-					return err
-				}
-			}
-		}
-		if !page.More {
-			return nil
-		}
-	}
-}
-
-// read reads one batch of the unread files.
-func (t *tree) read(ctx context.Context, l *link) *Error {
-	replies, bytes := map[string]<-chan reply{}, 0
-	for name, size := range t.unread {
-		replies[name] = l.send("node.get", t.params(name))
-		if bytes += size; bytes >= batchBytes || len(replies) == batchReads {
-			break
-		}
-	}
-	for name, reply := range replies {
-		file, err := t.await(ctx, name, reply)
-		if err != nil {
-			return err
-		}
-		delete(t.unread, name)
-		if delete(t.files, name); file != nil {
-			t.files[name] = copied{file.bytes(), file.file().Revision}
-		}
-	}
-	return nil
-}
-
-func (t *tree) params(name string) object {
-	return object{"name": strings.TrimSuffix(t.watch.name+"/"+name, "/")}
-}
-
-// await returns neither a result nor an error for a node that isn't part of the copy.
-func (t *tree) await(ctx context.Context, name string, replies <-chan reply) (*result, *Error) {
-	r, err := await(ctx, replies)
-	switch {
-	case err == nil:
-		return r, nil
-	case err.Is(ErrNoNode), name != "" && (err.Is(ErrDenied) || err.Code == "wrong_kind"):
-		return nil, nil
-	case err.data.Retry == "no":
-		return nil, newRefusal(t.watch.name, err)
-	}
-	return nil, err
 }

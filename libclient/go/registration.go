@@ -14,6 +14,7 @@ type Registration struct {
 	name    string
 	content []byte
 	handle  uint64
+	life    context.Context // Ends with Close.
 	cancel  context.CancelFunc
 	done    chan struct{}
 	closed  chan struct{} // The handle is closed.
@@ -26,7 +27,7 @@ type Registration struct {
 }
 
 // Register creates an ephemeral file and its directories, or takes over an ephemeral file that
-// exists. The context limits only this call. To change the content, register the name again.
+// exists. The context limits only this call. A client can register a name only once at a time.
 func (c *Client) Register(ctx context.Context, name string, content []byte) (*Registration, error) {
 	ctx, cancel := c.limit(ctx)
 	defer cancel()
@@ -36,20 +37,53 @@ func (c *Client) Register(ctx context.Context, name string, content []byte) (*Re
 	}
 	r := &Registration{client: c, name: fullName(name), content: append([]byte{}, content...),
 		handle: c.lastHandle.Add(1), done: make(chan struct{}), closed: make(chan struct{})}
-	var life context.Context
-	life, r.cancel = context.WithCancel(c.life)
+	r.life, r.cancel = context.WithCancel(c.life)
+	earlier, err := r.enter()
+	if err != nil {
+		r.cancel()
+		w.close()
+		return nil, err
+	}
 	created := make(chan error, 1)
-	c.spawn(func() { r.keep(life, w, created) })
+	c.spawn(func() {
+		if earlier != nil { // Its last requests must not follow those of this one.
+			earlier.cancel()
+			<-earlier.closed
+		}
+		r.keep(w, created)
+	})
 	select {
 	case err = <-created:
 	case <-ctx.Done():
-		err = interrupted(ctx, r.name+" wasn't registered in time")
+		err = &Error{Code: ErrUnknownOutcome.Code, cause: ctx.Err(), Message: r.name +
+			" wasn't registered in time, and won't stay registered, but an earlier file may be gone"}
 	}
 	if err != nil {
 		r.cancel()
 		return nil, err
 	}
 	return r, nil
+}
+
+// enter returns the client's earlier registration of the name, which must have ended, or nil.
+func (r *Registration) enter() (*Registration, error) {
+	r.client.mu.Lock()
+	defer r.client.mu.Unlock()
+	earlier := r.client.registrations[r.name]
+	if earlier != nil && earlier.Err() == nil && earlier.life.Err() == nil {
+		return nil, newError(ErrExists, "this client has registered %s; close that first", r.name)
+	}
+	r.client.registrations[r.name] = r
+	return earlier, nil
+}
+
+func (r *Registration) leave() {
+	r.client.mu.Lock()
+	defer r.client.mu.Unlock()
+	if r.client.registrations[r.name] == r {
+		delete(r.client.registrations, r.name)
+	}
+	close(r.closed)
 }
 
 // Done is closed when the registration has ended for good.
@@ -80,36 +114,36 @@ func (r *Registration) Close() error {
 	}
 }
 
-func (r *Registration) keep(life context.Context, w *watch, created chan<- error) {
-	defer close(r.closed)
-	err := r.open(life, object{"replace": true})
+func (r *Registration) keep(w *watch, created chan<- error) {
+	defer r.leave()
+	err := r.open(object{"replace": true})
 	created <- err
 	wasCreated := err == nil
 	for err == nil {
-		if err = w.wait(life); err == nil {
+		if err = w.wait(r.life, nil); err == nil {
 			w.take(anyRevision) // The read shows the effects of these events.
-			err = r.repair(life)
+			err = r.repair()
 		}
 	}
 	w.close()
-	if r.err = ErrClosed; wasCreated && life.Err() == nil && !errors.Is(err, ErrClosed) {
+	if r.err = ErrClosed; wasCreated && r.life.Err() == nil && !errors.Is(err, ErrClosed) {
 		r.err = newError(ErrRegistrationLost, "the registration of %s is lost: %v", r.name, err)
 		go r.client.config.Logf("lockd: %v", r.err)
 	}
 	close(r.done)
-	if <-life.Done(); wasCreated {
+	if <-r.life.Done(); wasCreated {
 		r.closeHandle()
 	}
 }
 
 // open follows each attempt to its end, so that a file never stays without its registration.
-func (r *Registration) open(life context.Context, p object) error {
+func (r *Registration) open(p object) error {
 	p["name"], p["handle"], p["content_base64"] = r.name, r.handle, r.content
 	p["create"], p["ephemeral"], p["parents"] = "file", true, true
 	for {
 		k := r.client.newCall("node.open", r.name, forLocks)
 		k.params = encode(p)
-		k.needless = func() bool { return life.Err() != nil && !k.lostAttempt }
+		k.needless = func() bool { return r.life.Err() != nil && !k.lostAttempt }
 		opened, err := k.complete(r.client.life)
 		if err == nil {
 			r.stat, r.session, r.inDoubt = opened.file().Stat, k.session, false
@@ -118,20 +152,20 @@ func (r *Registration) open(life context.Context, p object) error {
 			return err
 		}
 		r.inDoubt = true
-		pause(life, repeatPause)
+		pause(r.life, repeatPause)
 	}
 }
 
 // repair finds out what has become of the file, and creates it again if its session has expired.
-func (r *Registration) repair(life context.Context) error {
+func (r *Registration) repair() error {
 	k := r.client.newCall("node.stat", r.name, forReads)
 	k.read = func(*link) any { return object{"name": r.name} }
-	found, err := k.complete(life)
+	found, err := k.complete(r.life)
 	if errors.Is(err, ErrNoNode) {
 		if r.closeHandle() {
 			return errors.New("the file was deleted")
 		}
-		if err = r.open(life, object{"if_instance": 0}); !errors.Is(err, ErrExists) {
+		if err = r.open(object{"if_instance": 0}); !errors.Is(err, ErrExists) {
 			return err
 		}
 	} else if stat := found.file().Stat; err != nil ||

@@ -6,6 +6,7 @@ import (
 	"context"
 	"math"
 	"sync"
+	"time"
 )
 
 const (
@@ -166,8 +167,8 @@ func (w *watch) current() *link {
 	return w.link
 }
 
-// wait returns when the queue has an event.
-func (w *watch) wait(ctx context.Context) error {
+// wait returns when the queue has an event, or at the limit, which may be nil.
+func (w *watch) wait(ctx context.Context, limit <-chan time.Time) error {
 	for w.isEmpty() {
 		l, err := w.ensure(ctx)
 		if err != nil {
@@ -178,6 +179,8 @@ func (w *watch) wait(ctx context.Context) error {
 		select {
 		case <-w.wake:
 		case <-l.closed:
+		case <-limit:
+			return nil
 		case <-ctx.Done():
 			return interrupted(ctx, "the watch has ended")
 		}
@@ -192,7 +195,7 @@ func (w *watch) isEmpty() bool {
 }
 
 func (w *watch) next(ctx context.Context) (Event, error) {
-	if err := w.wait(ctx); err != nil {
+	if err := w.wait(ctx, nil); err != nil {
 		return Event{}, err
 	}
 	w.mu.Lock()

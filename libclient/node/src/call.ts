@@ -155,7 +155,7 @@ export class Call<T> {
         await turn;
       }
       this.checkWanted();
-      if (this.mayMove() && now() >= session.leaseUntil) {
+      if (purpose === "writes" && !this.hasLostAttempt && now() >= session.leaseUntil) {
         // If the session has expired, a lost reply would leave the outcome unknown for good.
         throw unavailable("the cell hasn't renewed the session");
       }

@@ -10,11 +10,11 @@ import {
   sequencerOf, type Stat, type Transaction, type TransactionResult, type WireFile,
   type WireOperation,
 } from "./files";
-import { closable } from "./iterator";
+import { closable, type Usable } from "./iterator";
 import type { Params } from "./link";
 import { acquire, type Held, type LockOptions, REPLY_MS } from "./lock";
 import { DirectoryCopy, type Mirror } from "./mirror";
-import { checkOptions, checkWork, finish, unhandled } from "./misuse";
+import { checkNoMore, checkOptions, checkWork, finish, unhandled } from "./misuse";
 import { fullName, lockOf, topOf } from "./names";
 import { checkTimeout, type Options, Settings } from "./options";
 import { EphemeralFile, type Registration } from "./registration";
@@ -76,12 +76,15 @@ export class Cell {
   }
 
   /** Waits for the lock, and creates its file if necessary.  Locks aren't reentrant. */
-  lock(name: string, options: LockOptions = {}): Promise<Held> {
+  async lock(name: string, options: LockOptions = {}, ...more: never[]): Promise<Usable<Held>> {
+    checkNoMore(more);
     return acquire(this.engine, name, options);
   }
 
   /** Returns undefined if the lock isn't free, or doesn't become free within `timeoutMs`. */
-  tryLock(name: string, options: LockOptions = {}): Promise<Held | undefined> {
+  async tryLock(name: string, options: LockOptions = {}, ...more: never[]):
+    Promise<Usable<Held> | undefined> {
+    checkNoMore(more);
     return unless(acquire(this.engine, name, options, 0), "locked", "lock_delay");
   }
 
@@ -92,7 +95,7 @@ export class Cell {
   async withLock<T>(name: string, work: (held: Held) => T | Promise<T>, options: LockOptions = {}):
     Promise<T> {
     checkWork(work);
-    return this.use(await this.lock(name, options), work);
+    return this.use(await acquire(this.engine, name, options), work);
   }
 
   /** Whether a lock is still held under this sequencer, by any client. */
@@ -105,7 +108,8 @@ export class Cell {
   }
 
   /** Waits until this client leads.  To change the value, `put()` it with the result as guard. */
-  async campaign(name: string, value: Content, options: CampaignOptions = {}): Promise<Held> {
+  async campaign(name: string, value: Content, options: CampaignOptions = {}):
+    Promise<Usable<Held>> {
     encodeContent(value); // Refuses a bad value before the wait.
     for (const began = now(); ;) {
       const held = await this.lock(name, options);
@@ -150,8 +154,8 @@ export class Cell {
   }
 
   /**
-   * Creates an ephemeral file and its directories, or takes over an ephemeral file that exists.  To
-   * change the content, register the name again.  The options limit only this call.
+   * Creates an ephemeral file and its directories, or takes over an ephemeral file that exists.  A
+   * client can register a name only once at a time.  The options limit only this call.
    */
   async register(name: string, content: Content, options: CallOptions = {}): Promise<Registration> {
     checkOptions("register()", options, CALL_OPTIONS);
@@ -172,7 +176,7 @@ export class Cell {
   }
 
   /** Returns once the watch is set.  To miss no change, read the files afterwards. */
-  async watch(name: string, options: WatchOptions = {}): Promise<Watch> {
+  async watch(name: string, options: WatchOptions = {}): Promise<Usable<Watch>> {
     checkOptions("watch()", options, ["scope", "kinds", "content", "cursor", "signal"]);
     const watch = new Subscription(this.engine, name, options);
     await watch.add(this.engine.settings.timeoutMs);
@@ -207,17 +211,23 @@ export class Cell {
   }
 
   /** Writes a file, and creates it and its directories if necessary. */
-  async put(name: string, content: Content, options: PutOptions & CallOptions = {}): Promise<Stat> {
+  async put(name: string, content: Content, options: PutOptions & CallOptions = {},
+    ...more: never[]): Promise<Stat> {
+    checkNoMore(more);
     const operation = encodePut("put()", name, content, options, CALL_OPTIONS);
     return decodeFile(await this.write(operation, options)).stat;
   }
 
   /** Deletes a file or an empty directory.  Fails with `locked` while its lock is in use. */
-  async delete(name: string, options: DeleteOptions & CallOptions = {}): Promise<void> {
+  async delete(name: string, options: DeleteOptions & CallOptions = {}, ...more: never[]):
+    Promise<void> {
+    checkNoMore(more);
     await this.write(encodeDelete("delete()", name, options, CALL_OPTIONS), options);
   }
 
-  async transact(transaction: Transaction, options: CallOptions = {}): Promise<TransactionResult> {
+  async transact(transaction: Transaction, options: CallOptions = {}, ...more: never[]):
+    Promise<TransactionResult> {
+    checkNoMore(more);
     checkOptions("a transaction", transaction, ["if", "then", "else"], ["if"]);
     checkOptions("transact()", options, CALL_OPTIONS);
     const then = transaction.then?.map(encodeOperation);
@@ -267,7 +277,7 @@ export class Cell {
     options.signal?.throwIfAborted();
   }
 
-  private async use<T>(held: Held, work: (held: Held) => T | Promise<T>): Promise<T> {
+  private async use<T>(held: Usable<Held>, work: (held: Held) => T | Promise<T>): Promise<T> {
     let result: T;
     let hasRejection: boolean;
     try {

@@ -7,6 +7,7 @@ import { type ErrorData, hasCode, ignore, LockdError } from "./errors";
 import type { Claim } from "./lock";
 import { Master } from "./master";
 import { type Settings, splitList } from "./options";
+import type { EphemeralFile } from "./registration";
 import { KEEPALIVES_PER_LEASE, type Opened, Session } from "./session";
 import { now, pause } from "./time";
 
@@ -25,6 +26,12 @@ interface Visit {
 export class Engine {
   /** The locks that the client holds or awaits. */
   readonly claims = new Set<Claim>();
+  /**
+   * The last registration of each name, until its handle is closed.
+   *
+   * @internal
+   */
+  readonly registrations = new Map<string, EphemeralFile>();
   readonly bindings = new Bindings(this);
   lastHandle = 0;
   closed = false;

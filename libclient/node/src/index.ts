@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import "./iterator"; // Declares Symbol.asyncDispose.
-
 export { type CampaignOptions, Cell, connect, type Leader } from "./cell";
 export { LockdError } from "./errors";
 export type {
   CallOptions, Condition, Content, DeleteOptions, File, Guard, Operation, PutOptions, Stat,
   Transaction, TransactionResult,
 } from "./files";
+export type { Usable } from "./iterator";
 export type { Held, LockOptions } from "./lock";
 export type { Mirror, Snapshot } from "./mirror";
 export type { Options } from "./options";

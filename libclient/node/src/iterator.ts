@@ -7,6 +7,9 @@ declare global {
   }
 }
 
+/** Supports `await using`.  `Held` and `Watch` themselves don't, so that a fake of them needn't. */
+export type Usable<T> = T & { [Symbol.asyncDispose](): Promise<void> };
+
 /**
  * Lets return() and throw() end a generator that is waiting.  Otherwise they would queue behind
  * the pending next(), until the next event.  `close` must make that wait end.

@@ -3,7 +3,7 @@
 import { setMaxListeners } from "node:events";
 import { Call, PROBE_MS } from "./call";
 import type { Engine } from "./engine";
-import { hasCode, ignore, invalid, LockdError, messageOf } from "./errors";
+import { hasCode, ignore, invalid, LockdError } from "./errors";
 import type { Params } from "./link";
 import { checkOptions } from "./misuse";
 import { checkNumber, fullName, topOf } from "./names";
@@ -46,8 +46,6 @@ export interface Held {
    * release the lock in the background.  Further calls do nothing.
    */
   release(): Promise<void>;
-  /** For `await using`: like `release()`, but only logs `unavailable`. */
-  [Symbol.asyncDispose](): Promise<void>;
 }
 
 /** One request for a lock, from its first attempt to its release. */
@@ -99,25 +97,13 @@ export class Claim implements Held {
     }
   }
 
-  async release(): Promise<void> {
-    if (this.released) {
-      return;
-    }
-    this.released = true;
-    this.check();
-    this.stop(undefined);
-    const { timeoutMs } = this.engine.settings;
-    await within(this.giveBack(), timeoutMs, undefined, () =>
-      new LockdError("unavailable", `the cell hasn't confirmed the release of ${this.name} yet`));
+  release(): Promise<void> {
+    return this.end(/* logsDelay= */ false);
   }
 
+  /** Like `release()`, but only logs `unavailable`. */
   [Symbol.asyncDispose](): Promise<void> {
-    return this.release().catch((error: unknown) => {
-      if (!hasCode(error, "unavailable")) {
-        throw error;
-      }
-      this.engine.settings.log(messageOf(error));
-    });
+    return this.end(/* logsDelay= */ true);
   }
 
   dependsOn(session: Session): boolean {
@@ -188,6 +174,25 @@ export class Claim implements Held {
     return { ...params, name: this.name, handle: this.handle };
   }
 
+  private async end(logsDelay: boolean): Promise<void> {
+    if (this.released) {
+      return;
+    }
+    this.released = true;
+    this.check();
+    this.stop(undefined);
+    const { settings } = this.engine;
+    try {
+      await within(this.giveBack(), settings.timeoutMs, undefined, ignore);
+    } catch {
+      const message = `the cell hasn't confirmed the release of ${this.name} yet`;
+      if (!logsDelay) {
+        throw new LockdError("unavailable", message);
+      }
+      settings.log(message);
+    }
+  }
+
   private isSafe(): boolean {
     return this.sessions.every((session) => session.isSafe());
   }
@@ -221,7 +226,7 @@ const OPTIONS = ["shared", "places", "ephemeral", "lockDelayMs", "timeoutMs", "s
 
 /** `usualMs` is the timeout if the options have none. */
 export async function acquire(engine: Engine, name: string, options: LockOptions,
-  usualMs = Infinity): Promise<Held> {
+  usualMs = Infinity): Promise<Claim> {
   checkOptions("a lock", options, OPTIONS, usualMs === Infinity ? ["timeoutMs"] : []);
   const { signal } = options;
   const timeoutMs = options.timeoutMs ?? usualMs;
@@ -238,13 +243,13 @@ export async function acquire(engine: Engine, name: string, options: LockOptions
     ephemeral: options.ephemeral,
     mode: options.shared === true ? "shared" : undefined,
     places,
-    lock_delay_ms: lockDelayMs && Math.round(lockDelayMs),
+    lock_delay_ms: lockDelayMs && Math.ceil(lockDelayMs),
     wait_ms: timeoutMs >= 2 ** 31 ? undefined : Math.max(0, Math.ceil(deadline - now())),
   });
   let wanted = true;
   let call!: Call<{ token: number; sequencer: string }>;
 
-  const request = async (): Promise<Held> => {
+  const request = async (): Promise<Claim> => {
     for (;;) {
       const claim = new Claim(engine, full);
       const current: typeof call = (call = new Call(engine, {
@@ -274,7 +279,7 @@ export async function acquire(engine: Engine, name: string, options: LockOptions
     return reason === TIMED_OUT ? call.timeout() : reason;
   };
   if (timeoutMs === 0 || timeoutMs === Infinity) {
-    return within(work, timeoutMs || engine.settings.timeoutMs, signal, giveUp);
+    return await within(work, timeoutMs || engine.settings.timeoutMs, signal, giveUp);
   }
   // Only the cell's reply shows whether the lock was busy, so the call exceeds its timeout for that
   // reply, but not during an outage.

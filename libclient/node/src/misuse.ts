@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import { types } from "node:util";
 import { invalid } from "./errors";
 
 /**
@@ -16,11 +17,15 @@ const MEANINGS: readonly (readonly [spellings: string, advice: string])[] = [
   ["then else success failure otherwise", "a transaction is { if, then, else }"],
   ["timeout deadline wait waittime maxwait acquiretimeout blocking signal abortsignal",
     "a call takes { timeoutMs } or { signal }, but watch() and observe() only the latter"],
-  ["ttl expire expires expiresin expiry expiration ex px lease leasetime duration",
+  ["ttl timetolive expire expires expiresin expiry expiration ex px lease leasetime duration",
     "put() takes { ttlMs }, and connect() takes { leaseMs }"],
   ["ephemeral", "lock() takes { ephemeral }, and register() creates an ephemeral file"],
+  ["options opts", "pass the options themselves"],
   ["lockdelay", "lock() takes { lockDelayMs }"],
 ];
+
+/** These words have their meaning also as part of a longer name, as in `waitTimeoutMs`. */
+const TELLING = /^(guard(?=ed$|$)|generation$|sequencer$|timeout$|ttl$)/;
 
 const warned = new Set<string>();
 const WARNINGS_MAX = 100;
@@ -46,7 +51,9 @@ function checkUnknown(what: string, key: string, known: readonly string[]): void
   const word = stem(key);
   const meant = known.find((option) =>
     resembles(word, stem(option)) || resembles(key.toLowerCase(), option.toLowerCase()));
-  const means = (spelling: string): boolean =>
+  const parts = key.split(/[-_]|(?<=[a-z])(?=[A-Z])/)
+    .map((part) => TELLING.exec(part.toLowerCase())?.[0]);
+  const means = (spelling: string): boolean => parts.includes(spelling) ||
     spelling === word || (spelling.length > 5 && resembles(word, spelling));
   const advice = meant !== undefined ? `did you mean ${meant}?`
     : MEANINGS.find(([spellings]) => spellings.split(" ").some(means))?.[1];
@@ -60,15 +67,20 @@ function checkUnknown(what: string, key: string, known: readonly string[]): void
   }
 }
 
+/** Whether it is an object that a program may pass in place of the options by mistake. */
+function isSomethingElse(value: object): boolean {
+  return Symbol.iterator in value || value instanceof Promise || value instanceof AbortSignal ||
+    value instanceof Date || ("sequencer" in value && "release" in value);
+}
+
 /**
  * Refuses options whose mistake could leave a call without its guard, condition, timeout or TTL,
  * and warns once of other unknown ones.  Those in `required` must have a value if they are present.
  */
 export function checkOptions(what: string, options: unknown, known: readonly string[],
   required: readonly string[] = []): void {
-  if (typeof options !== "object" || options === null || Symbol.iterator in options ||
-      options instanceof Promise || options instanceof AbortSignal || options instanceof Date ||
-      ("sequencer" in options && "release" in options)) {
+  if (typeof options !== "object" || options === null ||
+      (options.constructor !== Object && isSomethingElse(options))) {
     throw invalid(`the options of ${what} must be an object with some of ${known.join(", ")}`);
   }
   for (const key in options) {
@@ -83,11 +95,20 @@ export function checkOptions(what: string, options: unknown, known: readonly str
   }
 }
 
-function isGenerator(value: unknown): boolean {
-  return /Generator(Function)?\]$/.test(Object.prototype.toString.call(value));
+/** JavaScript would ignore a second object of options. */
+export function checkNoMore(more: readonly unknown[]): void {
+  if (more.some((argument) => argument !== undefined)) {
+    throw invalid("too many arguments; put all options into one object");
+  }
 }
 
-const GENERATOR = "a generator would run after the lock's release; consume it within the work";
+function isGenerator(value: object): boolean {
+  return (value as { [Symbol.toStringTag]?: unknown })[Symbol.toStringTag] !== undefined &&
+    /Generator(Function)?\]$/.test(Object.prototype.toString.call(value));
+}
+
+const UNFINISHED = "a generator, or a thenable in an array, would run after the lock's release; " +
+  "consume or await it within the work";
 
 /** Call before the wait for the lock. */
 export function checkWork(work: unknown): void {
@@ -95,25 +116,32 @@ export function checkWork(work: unknown): void {
     throw invalid("the work must be a function, and the options come after it");
   }
   if (isGenerator(work)) {
-    throw invalid(GENERATOR);
+    throw invalid(UNFINISHED);
   }
 }
 
+/** Whether it may start its work only when it is awaited, like a database's query builder. */
+function isLazy(part: unknown): boolean {
+  return typeof part === "object" && part !== null && !types.isPromise(part) &&
+    (isGenerator(part) || ("then" in part && typeof part.then === "function"));
+}
+
 /**
- * Waits for the promises in an array that the work has returned, and refuses generators.  Returns
- * whether one of the promises was rejected.
+ * Waits for the promises in an array, set or map that the work has returned, and refuses work that
+ * hasn't begun.  Returns whether one of the promises was rejected.
  */
 export async function finish(result: object): Promise<boolean> {
-  const parts: unknown[] = Array.isArray(result) ? result.flat(2) : [result];
-  const outcomes = await Promise.allSettled(parts.filter((part) => part instanceof Promise));
-  if (parts.some((part) => typeof part === "object" && isGenerator(part))) {
-    throw invalid(GENERATOR);
+  const parts: unknown[] = Array.isArray(result) ? result.flat(2)
+    : types.isSet(result) || types.isMap(result) ? [...result.values()] : [result];
+  const outcomes = await Promise.allSettled(parts.filter(types.isPromise));
+  if (parts.some(isLazy)) {
+    throw invalid(UNFINISHED);
   }
   return outcomes.some(({ status }) => status === "rejected");
 }
 
-/** Renews the promises in a result, so that Node reports a rejection that the program ignores. */
+/** Renews the promises in an array, so that Node reports a rejection that the program ignores. */
 export function unhandled<T>(result: T): T {
   return (Array.isArray(result) ? result.map(unhandled)
-    : result instanceof Promise ? result.then() : result) as T;
+    : types.isPromise(result) ? result.then() : result) as T;
 }

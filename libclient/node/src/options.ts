@@ -132,6 +132,7 @@ export class Settings {
     this.credential();
   }
 
+  /** @internal */
   tls(): SecureContext | undefined {
     const { ca, cert, key } = this.files;
     if (ca === "") {

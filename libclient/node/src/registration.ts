@@ -40,6 +40,7 @@ export class EphemeralFile implements Registration {
   private closing: Promise<unknown> | undefined;
   private stat: WireFile["stat"] | undefined;
   private session: Session | undefined;
+  private mayHaveOpened = false;
   private inDoubt = false; // A session that has expired may have created the file.
 
   constructor(private readonly engine: Engine, private readonly name: string,
@@ -50,11 +51,20 @@ export class EphemeralFile implements Registration {
 
   async start(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     signal?.throwIfAborted();
-    const created = this.watch.add(Infinity).then(() => this.open({ replace: true }));
+    const earlier = this.engine.registrations.get(this.name);
+    if (earlier?.watch.closed === false) {
+      throw new LockdError("exists", `this client has registered ${this.name}; close that first`);
+    }
+    this.engine.registrations.set(this.name, this);
+    // The last requests of an earlier registration must not follow those of this one.
+    const created = Promise.resolve(earlier?.end()).then(() => this.watch.add(Infinity))
+      .then(() => this.open({ replace: true }));
     this.keeping = created.then(() => this.keep(), ignore);
     try {
       await within(created, timeoutMs, signal, (reason) => reason !== TIMED_OUT ? reason
-        : new LockdError("unavailable", `${this.name} wasn't registered in time`));
+        : !this.mayHaveOpened ? new LockdError("unavailable", `${this.name} wasn't registered`)
+          : new LockdError("unknown_outcome", `${this.name} wasn't registered in time, and won't ` +
+            "stay registered, but an earlier file may be gone"));
     } catch (error) {
       void this.end();
       throw error;
@@ -71,7 +81,10 @@ export class EphemeralFile implements Registration {
 
   private end(): Promise<unknown> {
     this.watch.close();
-    return (this.closing ??= this.keeping.then(() => this.stat && this.closeHandle()));
+    return (this.closing ??= this.keeping.then(() => this.stat && this.closeHandle()).then(() => {
+      const { registrations } = this.engine;
+      return registrations.get(this.name) === this && registrations.delete(this.name);
+    }));
   }
 
   private async keep(): Promise<void> {
@@ -101,6 +114,7 @@ export class EphemeralFile implements Registration {
 
   /** Follows each attempt to its end, so that a file never stays without its registration. */
   private async open(option: Params): Promise<void> {
+    this.mayHaveOpened = true;
     for (;;) {
       const call = this.call<WireFile>("node.open", { ...option, handle: this.handle,
         content_base64: this.encoded, create: "file", ephemeral: true, parents: true }, "locks");

@@ -7,6 +7,7 @@ import { decodeContent, type WireContent } from "./files";
 import { closable } from "./iterator";
 import type { Link, Notice, Params } from "./link";
 import { checkText, fullName } from "./names";
+import { now, within } from "./time";
 
 const QUEUE_MAX = 4096; // A watch with this many unread events pauses, and resumes later.
 
@@ -38,7 +39,6 @@ export interface WatchEvent {
 /** The events of a watch, across failovers and moves.  Leaving a `for await` loop closes it. */
 export interface Watch extends AsyncIterable<WatchEvent> {
   close(): void;
-  [Symbol.asyncDispose](): Promise<void>;
 }
 
 interface WireEvent extends WireContent {
@@ -116,13 +116,14 @@ export class Subscription implements Watch {
     return this.link;
   }
 
-  /** Waits until the queue has an event.  Returns false if the watch or the client is closed. */
-  async hasEvent(): Promise<boolean> {
-    while (!this.closed && this.queue.length === 0) {
+  /** Waits for an event in the queue, or until a time.  False: the watch or client is closed. */
+  async hasEvent(until = Infinity): Promise<boolean> {
+    while (!this.closed && this.queue.length === 0 && now() < until) {
       if (this.link === undefined) {
         await unless(this.add(Infinity), "closed");
       } else {
-        await new Promise<void>((resolve) => (this.wake = resolve));
+        const woken = new Promise<void>((resolve) => (this.wake = resolve));
+        await within(woken, until - now(), undefined, ignore).catch(ignore);
       }
     }
     return !this.closed;

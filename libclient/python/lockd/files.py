@@ -3,7 +3,8 @@
 
 Three facts make the copy consistent.  A watch is set before the first read, so no change is missed.
 On one connection, events come before any reply that shows a later state.  And the copy is only
-shown when all events that have arrived are applied, and no file must be read again.
+shown when no file must be read again, and all events that have arrived are applied, or all up to
+the newest revision that a read has shown.
 
 A write of the same cell object waits until the copy shows it.  Its reply may overtake its event:
 around a fail-over, a migration or a cross-cell transaction.  So the copy then requests the state
@@ -14,6 +15,7 @@ from __future__ import annotations
 
 import itertools
 import logging
+import math
 import time
 from typing import (Any, Callable, Dict, ItemsView, Iterable, Iterator, List, Mapping, Optional,
                     Set, Tuple, ValuesView)
@@ -28,6 +30,7 @@ from lockd.values import Change, ChangeKind, File, Stat, bytes_of, next_change, 
 KINDS = ("content", "child", "delete", "acl")  # What its watch must report.
 SOON = 0.1  # When a watch may be set at the next master.
 LOOK = 1.0  # How often an idle mirror checks that its watch is still set.
+COMPARE = 30.0  # How often it lists the directory: no event shows a change of its rights.
 TRANSIENT = (Unavailable, OutcomeUnknown)  # After these errors, a mirror tries again.
 _RECHECK = 0.01  # When an event that a reply has overtaken may have arrived.
 
@@ -51,6 +54,9 @@ class Files:
         self._listed = False
         self._files: Dict[str, File] = {}
         self._unread: Dict[str, None] = {}  # Whose content isn't known.
+        self._ahead: Optional[Change] = None  # An event that is left for the next snapshot.
+        self._revision = 0  # Of the last event.
+        self._compared = time.monotonic()  # When the directory was last listed.
         self._changed = True  # `_files` may differ from `shown`.
         self._touched: Optional[float] = None  # When `shown` was last known to be current.
         self._failing = False  # The last settle() has failed.
@@ -70,8 +76,8 @@ class Files:
 
     @property
     def is_awaited(self) -> bool:
-        """Whether a write needs another settle()."""
-        return bool(self._expected)
+        """Whether a write or an event needs another settle()."""
+        return bool(self._expected) or self._ahead is not None
 
     def note_failure(self, error: Exception) -> Callable[[], None]:
         """settle() has failed.  Returns a function that logs the first failure of an outage."""
@@ -159,14 +165,22 @@ class Files:
     # ------------------------------------------------------------- following
 
     def _catch_up(self, watch: core.Owned, deadline: core.Deadline) -> core.Steps[None]:
+        horizon = math.inf
+        changing: Dict[str, None] = {}
         while True:
-            change = next_change(watch, "/")
+            change, self._ahead = self._ahead or next_change(watch, "/"), None
+            if change is not None and change.revision > horizon and self._listed:
+                change, self._ahead = None, change
             if change is not None:
                 self._apply(change)
             elif not self._listed:
+                horizon = math.inf
                 yield from self._list(deadline)
+            elif time.monotonic() >= self._compared + COMPARE:
+                horizon = math.inf
+                yield from self._compare(deadline)
             elif self._unread:
-                yield from self._read(deadline)
+                horizon = yield from self._read(deadline, changing)
             elif lib.lockd_watch_current(watch.pointer):
                 if self._changed:
                     self.shown, self._changed = dict(self._files), False
@@ -180,7 +194,7 @@ class Files:
 
     def _apply(self, change: Change) -> None:
         name = within(change.name, self._root)
-        self._changed = True
+        self._changed, self._revision = True, change.revision
         if change.kind is ChangeKind.GAP or (change.directory and change.kind is ChangeKind.ACL):
             self._listed = False
         elif change.directory or not name:  # A file may have taken the directory's place.
@@ -189,7 +203,10 @@ class Files:
             self._files.pop(name, None)
             self._unread.pop(name, None)
         elif change.content is None:
-            self._unread[name] = None
+            known = self._files.get(name)
+            if known is None or change.kind is ChangeKind.ACL or (
+                    known.stat.instance, known.generation) < (change.instance, change.generation):
+                self._unread[name] = None
         else:
             stat = Stat(directory=False, generation=change.generation, instance=change.instance,
                         revision=change.revision, modified=change.modified, size=change.size,
@@ -202,17 +219,34 @@ class Files:
         # A directory that is missing, or that has become unreadable or a file, counts as empty.
         empty = GONE if self._touched is not None else (lib.LOCKD_E_NO_NODE, lib.LOCKD_E_DENIED)
         entries = yield from list_tree(self._client, self._root, deadline.left, empty=empty)
-        self._files, self._listed = {}, True
+        self._files, self._listed, self._compared = {}, True, time.monotonic()
         self._unread = {entry.name: None for entry in entries if not entry.directory}
 
-    def _read(self, deadline: core.Deadline) -> core.Steps[None]:
-        """Reads some of the files that are unread."""
+    def _compare(self, deadline: core.Deadline) -> core.Steps[None]:
+        """Queues the files for reading that differ from the directory's listing."""
+        entries = yield from list_tree(self._client, self._root, deadline.left, empty=GONE)
+        listed = {entry.name: entry.stat for entry in entries if not entry.directory}
+        self._compared = time.monotonic()
+        for name in listed.keys() | self._files.keys():
+            stat, known = listed.get(name), self._files.get(name)
+            if (stat and (stat.instance, stat.generation)) != (
+                    known and (known.stat.instance, known.generation)):
+                self._unread[name], self._changed = None, True
+
+    def _read(self, deadline: core.Deadline, changing: Dict[str, None]) -> core.Steps[float]:
+        """Reads some of the unread files.  Returns the revision up to which events must be applied.
+
+        It adds the files that keep changing, and leaves later events for the next snapshot.
+        Otherwise, some file might always be unread."""
         def begin(name: str) -> core.Begin:
             path = self._path(name).encode()
             return lambda note: lib.lockd_get_async(
                 self._client.pointer, path, ffi.NULL, deadline.left_ms, core.ANSWERED, note)
 
-        names = list(itertools.islice(self._unread, AT_ONCE))
+        changing.update((name, None) for name in itertools.islice(self._unread, AT_ONCE)
+                        if name in self._files)
+        names = list(dict.fromkeys(
+            itertools.islice(itertools.chain(self._unread, changing), AT_ONCE)))
         answers: List[Any] = yield [core.Read(begin(name)) for name in names]
         for name, answer in zip(names, answers):
             if answer.rc == lib.LOCKD_OK:
@@ -223,6 +257,9 @@ class Files:
             else:
                 raise answer_error(answer, name)
             self._unread.pop(name, None)
+        if self._unread or any(answer.rc != lib.LOCKD_OK for answer in answers):
+            return math.inf
+        return max(self._revision, *(int(answer.stat.revision) for answer in answers))
 
     def _path(self, name: str) -> str:
         return f"{self._root}/{name}" if name else self._root

@@ -4,10 +4,12 @@
 from __future__ import annotations
 
 import dataclasses
+import dis
 import functools
 import logging
 import os
 import sys
+import warnings
 from dataclasses import dataclass
 from typing import (Any, Callable, Dict, Generic, Iterable, List, Optional, Sequence, Tuple,
                     TypeVar, Union)
@@ -198,7 +200,6 @@ class RequestBase(Generic[B]):
     then it has the levels of any number of threads or tasks."""
 
     _is_unused = False
-    _has_warned = False  # Of an unused request, in this process.
 
     def __init__(self, wanted: Wanted) -> None:
         self._wanted = wanted
@@ -210,11 +211,12 @@ class RequestBase(Generic[B]):
         self._is_unused = True
 
     def __del__(self) -> None:
-        # A program may keep a request for a case that never comes, until its end.
-        if self._is_unused and not RequestBase._has_warned and not sys.is_finalizing():
-            RequestBase._has_warned = True
-            log(logging.WARNING, "the request for %s was never used; it locks nothing without a "
-                "with statement or acquire()", self._wanted)
+        # Only if a statement drops it.  A program may keep a request for a case that never comes.
+        if self._is_unused and not sys.is_finalizing():
+            frame = sys._getframe().f_back
+            if frame is not None and dis.opname[frame.f_code.co_code[frame.f_lasti]] == "POP_TOP":
+                warnings.warn(f"the request for {self._wanted} locks nothing without a with "
+                              "statement or acquire()", RuntimeWarning, stacklevel=2)
 
     def __repr__(self) -> str:
         return f"<lock {self._wanted}; acquire() or a with statement takes it>"

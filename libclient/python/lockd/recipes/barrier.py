@@ -108,7 +108,9 @@ class BarrierBase(Recipe[C]):
             for entry in (yield from self._retry(deadline, cell.list, tickets, limit=COMPARED_MAX)):
                 other = b""
                 with contextlib.suppress(NotFound):
-                    if entry.stat is not None and entry.stat.size > 0:
+                    # A party that has restarted inherits its earlier ticket.
+                    is_own = ticket.name.endswith(f"/{entry.name}")
+                    if entry.stat is not None and entry.stat.size > 0 and not is_own:
                         other = (yield from self._retry(deadline, cell.get,
                                                         f"{tickets}/{entry.name}")).content
                 if other == own:

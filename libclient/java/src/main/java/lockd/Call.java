@@ -284,7 +284,8 @@ final class Call {
     StringBuilder stamp = null;
     synchronized (engine) {
       checkWanted();
-      if (session != null && !pinned && !hasLostAttempt && Clock.now() >= session.leaseUntil) {
+      if (purpose == Session.Purpose.WRITES && !hasLostAttempt
+          && Clock.now() >= session.leaseUntil) {
         // If the session has expired, a lost reply would leave the outcome unknown for good.
         throw LockdException.retryable("the cell hasn't renewed the session", false);
       }

@@ -10,6 +10,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Consumer;
 
 /**
@@ -23,6 +24,7 @@ final class Engine {
   private static final long BOUND_KEEPALIVE_MS = 250; // A binding should end soon after the move.
   private static final long IDLE_CLOSE_MS = 1000; // A session without locks may as well expire.
   private static final int ROUTES_MAX = 10_000;
+  private static final int SPARE_BYTES = 256 * 1024;
   private static final long JOIN_MS = 1000; // A lookup or a callback may keep its thread longer.
   private static final Consumer<HeldLock> STOP_IF_UNSAFE = HeldLock::stopIfUnsafe;
 
@@ -31,6 +33,8 @@ final class Engine {
   final Threads threads = new Threads("lockd");
   final Reporter reporter = new Reporter(this);
   final UnusedRequests unusedRequests = new UnusedRequests();
+  /** The last registration of each name, until its handle is closed. */
+  final Map<String, Registration> registrations = new ConcurrentHashMap<>();
   final List<Session> sessions = new ArrayList<>();
   /** The locks that the client holds or awaits. Its forEach() needs no memory. */
   final Set<HeldLock> locks = Collections.newSetFromMap(new HashMap<>());
@@ -39,7 +43,10 @@ final class Engine {
   volatile boolean closed;
   boolean stopped;
   /** A lock may be lost, or its sessions may not have been given up yet. */
-  boolean mustCheckLocks;
+  volatile boolean mustCheckLocks;
+  /** The heap was full at the last tick. */
+  volatile boolean lacksMemory;
+  private volatile byte[] spare; // Shows that the heap has room again.
   private final List<Link> links = new ArrayList<>(); // Until all their requests have ended.
   private final List<Cell> cells = new ArrayList<>(); // The first has the configured endpoints.
   private final Map<String, Cell> routes = new HashMap<>();
@@ -219,8 +226,14 @@ final class Engine {
         if (warning != null) {
           background(() -> log(warning));
         }
-      } catch (RuntimeException | Error expected) {
-        // The next tick repeats what is still necessary.
+        if (lacksMemory) {
+          spare = new byte[SPARE_BYTES];
+          spare = null;
+          lacksMemory = false;
+        }
+      } catch (RuntimeException | Error e) { // The next tick repeats what is still necessary.
+        lacksMemory = e instanceof OutOfMemoryError;
+        mustCheckLocks = true;
       }
       Threads.rest(TICK_MS);
     }
@@ -238,8 +251,8 @@ final class Engine {
 
   private void tick() {
     if (mustCheckLocks) {
-      List.copyOf(locks).forEach(HeldLock::forgetIfLost);
       mustCheckLocks = false;
+      List.copyOf(locks).forEach(HeldLock::forgetIfLost);
     }
     for (Session session : List.copyOf(sessions)) {
       long now = Clock.now();

@@ -15,6 +15,7 @@ import java.util.stream.Stream;
 public final class HeldLock implements AutoCloseable {
   private static final String UNKNOWN = "the outcome of an acquire is unknown";
   private static final String RELEASE_FAILED = "a release has failed";
+  private static final long POSTPONE_MS = 3000; // See interruptIfDue().
   /** The locks whose loss interrupts this thread. */
   private static final ThreadLocal<List<HeldLock>> ARMED = ThreadLocal.withInitial(ArrayList::new);
 
@@ -27,6 +28,7 @@ public final class HeldLock implements AutoCloseable {
   private final Engine engine;
   private final String name;
   private Thread holder; // The thread to interrupt at a loss, or null.
+  private long interruptBy; // Is 0 unless the interrupt is still due.
   private long handle;
   private long token;
   private String sequencer;
@@ -136,6 +138,7 @@ public final class HeldLock implements AutoCloseable {
         ARMED.get().remove(this);
       }
       if (!isValid()) {
+        interruptBy = holder == Thread.currentThread() ? 0 : interruptBy;
         settleInterrupt();
       }
       check();
@@ -163,17 +166,31 @@ public final class HeldLock implements AutoCloseable {
     ARMED.get().add(this);
     synchronized (engine) {
       holder = Thread.currentThread();
-      if (!held) {
+      // The call also loads the class of the states while there is memory.
+      if (holder.getState() == Thread.State.RUNNABLE && !held) {
         holder.interrupt();
       }
     }
   }
 
-  /** Runs the program's callbacks. */
-  void completeLost() {
+  /** Runs the program's callbacks, each future's in a thread of its own if there is one. */
+  void completeLost(Threads callbacks) {
     String message = lossMessage();
     for (Loss loss : losses) {
-      loss.complete(message);
+      try {
+        callbacks.start(() -> loss.complete(message));
+      } catch (RuntimeException | Error noThread) {
+        loss.complete(message);
+      }
+    }
+  }
+
+  /** Like close(), but also throws if a callback has closed the lock after its loss. */
+  void endBlock() {
+    close();
+    if (lossReason != null) {
+      settleInterrupt();
+      check();
     }
   }
 
@@ -298,6 +315,24 @@ public final class HeldLock implements AutoCloseable {
     if (held && !isSafe()) {
       stop(Engine.LEASE_OVER);
     }
+    interruptIfDue();
+  }
+
+  /**
+   * In a full heap, a waiting thread would get an OutOfMemoryError instead of its
+   * InterruptedException, and a virtual one might never wake up. As it does no work while it waits,
+   * its interrupt is postponed a little.
+   */
+  private void interruptIfDue() {
+    if (interruptBy == 0) {
+      return;
+    }
+    Thread.State state = holder.getState();
+    if (!engine.lacksMemory || engine.closed || Clock.now() >= interruptBy
+        || state != Thread.State.WAITING && state != Thread.State.TIMED_WAITING) {
+      interruptBy = 0;
+      holder.interrupt();
+    }
   }
 
   /** Tells the program to stop relying on the lock, and allocates no memory. */
@@ -309,14 +344,15 @@ public final class HeldLock implements AutoCloseable {
       if (losses.length > 0) {
         engine.reporter.report(this);
       }
-      if (holder != null) {
-        holder.interrupt();
-      }
+      interruptBy = holder == null ? 0 : Clock.now() + POSTPONE_MS;
+      interruptIfDue();
     }
   }
 
   void forgetIfLost() {
-    if (lossReason != null && !engine.closed && engine.locks.contains(this)) {
+    if (interruptBy != 0) {
+      engine.mustCheckLocks = true;
+    } else if (lossReason != null && !engine.closed && engine.locks.contains(this)) {
       forget(lossReason);
       engine.background(() -> Engine.log(lossMessage()));
     }

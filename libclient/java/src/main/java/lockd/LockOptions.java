@@ -24,6 +24,7 @@ final class LockOptions {
   private final JsonObject newestMode = new JsonObject();
   private Thread changer; // The thread that has last changed the mode.
   private boolean isModeInUse; // A request that has the mode itself has asked for the lock.
+  private boolean isLent; // An old request has taken the mode.
 
   LockOptions(UnusedRequests unused, String name) {
     this.unused = unused;
@@ -52,15 +53,17 @@ final class LockOptions {
     JsonObject copy;
     synchronized (this) {
       copy = params.deepCopy();
-      if (mode.equals(newestMode)) {
+      boolean isNewest = mode.equals(newestMode);
+      if (isNewest ? isLent : isModeInUse || changer != Thread.currentThread()) {
+        throw new IllegalStateException("the mode of this request for " + name + " is unclear, "
+            + "because shared() or places() was called for another use; call client.lock() once "
+            + "for each mode, and use the result of shared() or places()");
+      }
+      if (isNewest) {
         isModeInUse |= mode.size() > 0;
         return copy;
       }
-      if (isModeInUse || changer != Thread.currentThread()) {
-        throw new IllegalStateException("the mode of this request for " + name + " is unclear, "
-            + "because shared() or places() was called on it for another use; call "
-            + "client.lock() once for each mode, and use the result of shared() or places()");
-      }
+      isLent = true;
     }
     if (!HAS_WARNED.getAndSet(true)) {
       Engine.log("this request for " + name + " isn't exclusive, because shared() or places() was "

@@ -95,8 +95,8 @@ public final class LockdClient implements AutoCloseable {
   }
 
   /**
-   * Creates an ephemeral file and its directories, or takes over an ephemeral file that exists. To
-   * change the content, register the name again.
+   * Creates an ephemeral file and its directories, or takes over an ephemeral file that exists. A
+   * client can register a name only once at a time.
    */
   public Registration register(String name, byte[] content) throws InterruptedException {
     return new Registration(this, name, content);

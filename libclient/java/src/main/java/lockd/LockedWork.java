@@ -2,8 +2,11 @@
 
 package lockd;
 
+import java.util.Arrays;
 import java.util.Collection;
-import java.util.List;
+import java.util.Collections;
+import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ExecutionException;
@@ -21,12 +24,10 @@ final class LockedWork {
     T result;
     try {
       result = work.run(lock);
-      for (Object part : result instanceof Collection<?> all ? all : wrap(result)) {
-        finish(part);
-      }
+      finish(lock, partsOf(result));
     } catch (Exception | Error failure) {
       try {
-        lock.close();
+        lock.endBlock();
       } catch (LockdException loss) {
         if (failure instanceof Error) {
           failure.addSuppressed(loss);
@@ -37,19 +38,49 @@ final class LockedWork {
       }
       throw failure;
     }
-    lock.close();
+    lock.endBlock();
     return result;
   }
 
-  private static List<?> wrap(Object result) {
-    return result == null ? List.of() : List.of(result);
+  private static Collection<?> partsOf(Object result) {
+    return result instanceof Collection<?> all ? all
+        : result instanceof Map<?, ?> map ? map.values()
+        : result instanceof Object[] array ? Arrays.asList(array)
+        : result instanceof Optional<?> optional ? optional.stream().toList()
+        : Collections.singleton(result);
   }
 
-  private static void finish(Object part) throws InterruptedException {
-    if (part instanceof BaseStream || part instanceof Flow.Publisher) {
+  /**
+   * An interrupt can't stop the parts, so it ends the wait only if the lock is lost anyway. Even
+   * cancel() would only hide that a future's work still runs.
+   */
+  private static void finish(HeldLock lock, Collection<?> parts) throws InterruptedException {
+    InterruptedException interrupt = null;
+    for (Object part : parts) {
+      while (true) {
+        try {
+          await(part);
+          break;
+        } catch (InterruptedException e) {
+          interrupt = e;
+        }
+        if (!lock.isValid()) {
+          parts.forEach(LockedWork::stop);
+          throw interrupt;
+        }
+      }
+    }
+    if (interrupt != null) {
+      throw interrupt;
+    }
+    if (parts.stream().anyMatch(
+        part -> part instanceof BaseStream || part instanceof Flow.Publisher)) {
       throw LockdException.invalid("the work of withLock() has returned a stream, which would run "
           + "after the release; collect it within the work");
     }
+  }
+
+  private static void await(Object part) throws InterruptedException {
     try {
       if (part instanceof CompletionStage<?> stage) {
         stage.toCompletableFuture().get();
@@ -60,6 +91,14 @@ final class LockedWork {
       }
     } catch (ExecutionException | CancellationException expected) {
       // The program finds the failure in the future.
+    }
+  }
+
+  private static void stop(Object part) {
+    if (part instanceof Future<?> future) {
+      future.cancel(/* mayInterruptIfRunning= */ true);
+    } else if (part instanceof Thread thread && thread != Thread.currentThread()) {
+      thread.interrupt();
     }
   }
 }

@@ -85,7 +85,7 @@ public final class Mirror implements AutoCloseable {
 
   private void follow() throws TimeoutException {
     try {
-      for (; ; watch.awaitEvent(Clock.NEVER)) {
+      for (; ; watch.awaitEvent(tree.listAt)) {
         publish(tree.settle(Clock.NEVER));
       }
     } catch (InterruptedException e) {

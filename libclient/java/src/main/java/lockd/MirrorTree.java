@@ -5,6 +5,8 @@ package lockd;
 import com.google.gson.JsonObject;
 import java.util.Collections;
 import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.concurrent.CompletableFuture;
@@ -18,16 +20,22 @@ final class MirrorTree {
   private static final int BATCH_READS = 64;
   private static final int BATCH_BYTES = 256 * 1024; // More would delay the replies to KeepAlives.
   private static final long REPEAT_MS = 100;
+  private static final long LIST_MS = 30_000; // No event shows a change of the client's rights.
 
+  /** A file that was read already shows all events of its revision. */
+  private record Copy(Mirror.File file, long revision, boolean wasRead) {}
+
+  /** When the next settle() is due, even without an event. */
+  long listAt;
   private final Watch watch;
   private final String directory;
   private final int depth;
-  private final TreeMap<String, Mirror.File> files = new TreeMap<>();
-  private final Map<String, Long> readAt = new HashMap<>(); // Earlier events are skipped.
-  private final Map<String, Long> unread = new HashMap<>(); // With their sizes.
+  private final Map<String, Copy> files = new HashMap<>();
+  private final Map<String, Long> unread = new LinkedHashMap<>(); // With their sizes.
+  private final Map<String, Long> changing = new HashMap<>(); // Unread since the last snapshot.
   private Map<String, Mirror.File> snapshot; // Is null after a change.
   private long revision; // Of the last event.
-  private boolean mustList;
+  private boolean hasGap;
   private boolean isSettled;
   private Link link;
   private long deadline;
@@ -43,11 +51,15 @@ final class MirrorTree {
     this.deadline = deadline;
     while (true) {
       link = watch.awaitLink(deadline);
-      mustList |= !isSettled; // After a failure, the reads may be ahead of the events.
+      hasGap |= !isSettled; // After a failure, the reads may be ahead of the events.
       isSettled = false;
       try {
         catchUp();
-        snapshot = snapshot != null ? snapshot : Collections.unmodifiableMap(new TreeMap<>(files));
+        if (snapshot == null) {
+          Map<String, Mirror.File> copy = new TreeMap<>();
+          files.forEach((name, known) -> copy.put(name, known.file()));
+          snapshot = Collections.unmodifiableMap(copy);
+        }
         isSettled = true;
         return snapshot;
       } catch (LockdException e) {
@@ -60,21 +72,18 @@ final class MirrorTree {
   }
 
   private void catchUp() throws InterruptedException, TimeoutException {
-    while (true) {
-      apply(Long.MAX_VALUE);
-      if (mustList) {
-        files.clear();
-        readAt.clear();
-        unread.clear();
-        snapshot = null;
-        mustList = false;
-        list("");
+    changing.clear();
+    for (long horizon = Long.MAX_VALUE; ; ) {
+      apply(horizon);
+      if (hasGap || Clock.now() >= listAt) {
+        compare();
+        horizon = Long.MAX_VALUE;
       } else if (!unread.isEmpty()) {
-        read();
+        horizon = read();
       } else { // The reply follows all events of the last event's transaction.
         await("", link.send("node.stat", params("")));
         apply(revision);
-        if (!mustList && unread.isEmpty()) {
+        if (!hasGap && unread.isEmpty()) {
           return;
         }
       }
@@ -85,29 +94,59 @@ final class MirrorTree {
     for (JsonObject event : watch.takeUpTo(upTo, link)) {
       String kind = Json.text(event, "kind");
       revision = Json.number(event, "revision");
-      mustList |= kind.equals("gap") || kind.equals("acl_changed");
+      hasGap |= kind.equals("gap");
       // The cell's name may differ from "local".
       String[] parts = Json.text(event, "name").split("/", depth + 1);
-      if (mustList || Json.text(event, "node_kind").equals("directory") || parts.length <= depth
-          || revision <= readAt.getOrDefault(parts[depth], 0L)) {
-        continue;
+      if (kind.equals("acl_changed")) {
+        listAt = 0;
+      } else if (!hasGap && parts.length > depth
+          && !Json.text(event, "node_kind").equals("directory")) {
+        change(parts[depth], event);
       }
-      byte[] content = Json.content(event);
-      if (content == null && !kind.equals("deleted")) {
-        unread.put(parts[depth], Json.number(event, "size"));
-      }
-      store(parts[depth], content);
     }
   }
 
-  /** Null removes the file. */
-  private void store(String name, byte[] content) {
-    snapshot = null;
-    readAt.remove(name);
-    files.compute(name, (key, old) -> content == null ? null : new Mirror.File(content));
+  private void change(String name, JsonObject event) {
+    Copy known = files.get(name);
+    if (known == null || !known.wasRead() || revision > known.revision()) {
+      byte[] content = Json.content(event);
+      if (content == null && !Json.text(event, "kind").equals("deleted")) {
+        unread.put(name, Json.number(event, "size"));
+        changing.put(name, Json.number(event, "size"));
+      }
+      store(name, content, revision, /* wasRead= */ false);
+    }
   }
 
-  private void list(String below) throws InterruptedException, TimeoutException {
+  /** A null content removes the file. */
+  private void store(String name, byte[] content, long at, boolean wasRead) {
+    snapshot = null;
+    files.compute(name,
+        (key, old) -> content == null ? null : new Copy(new Mirror.File(content), at, wasRead));
+  }
+
+  /** Lists the directory, and marks each file as unread that differs from the copy. */
+  private void compare() throws InterruptedException, TimeoutException {
+    if (hasGap) {
+      files.clear();
+      unread.clear();
+      snapshot = null;
+      hasGap = false;
+    }
+    Map<String, JsonObject> listed = new HashMap<>();
+    list("", listed);
+    files.keySet().stream().filter(name -> !listed.containsKey(name))
+        .forEach(name -> unread.put(name, 0L));
+    listed.forEach((name, stat) -> {
+      if (!files.containsKey(name) || Json.number(stat, "revision") > files.get(name).revision()) {
+        unread.put(name, Json.number(stat, "size"));
+      }
+    });
+    listAt = Clock.now() + LIST_MS;
+  }
+
+  private void list(String below, Map<String, JsonObject> into)
+      throws InterruptedException, TimeoutException {
     JsonObject params = params(below);
     JsonObject page;
     do {
@@ -117,31 +156,39 @@ final class MirrorTree {
         String name = (below.isEmpty() ? "" : below + "/") + Json.text(entry, "name");
         JsonObject stat = Json.object(entry, "stat");
         if (Json.text(stat, "kind").equals("directory")) {
-          list(name);
+          list(name, into);
         } else if (entry.has("stat")) {
-          unread.put(name, Json.number(stat, "size"));
+          into.put(name, stat);
         }
       }
     } while (Json.flag(page, "more"));
   }
 
-  /** Reads one batch of the unread files. */
-  private void read() throws InterruptedException, TimeoutException {
+  /**
+   * Reads one batch of the unread files, and returns the revision up to which events must be
+   * applied. It adds the files that keep changing, and leaves later events for the next snapshot.
+   * Otherwise, some file might always be unread.
+   */
+  private long read() throws InterruptedException, TimeoutException {
     Map<String, CompletableFuture<JsonObject>> replies = new HashMap<>();
-    var names = unread.entrySet().iterator();
-    for (long bytes = 0; names.hasNext() && bytes < BATCH_BYTES && replies.size() < BATCH_READS; ) {
-      Map.Entry<String, Long> next = names.next();
-      bytes += next.getValue();
-      replies.put(next.getKey(), link.send("node.get", params(next.getKey())));
-      names.remove();
-    }
-    for (var reply : replies.entrySet()) {
-      JsonObject file = await(reply.getKey(), reply.getValue());
-      store(reply.getKey(), Json.content(file));
-      if (file.has("stat")) {
-        readAt.put(reply.getKey(), Json.number(Json.object(file, "stat"), "revision"));
+    long bytes = 0;
+    for (Map<String, Long> sizes : List.of(unread, changing)) {
+      var names = sizes.entrySet().iterator();
+      while (names.hasNext() && bytes < BATCH_BYTES && replies.size() < BATCH_READS) {
+        Map.Entry<String, Long> next = names.next();
+        bytes += replies.containsKey(next.getKey()) ? 0 : next.getValue();
+        replies.computeIfAbsent(next.getKey(), name -> link.send("node.get", params(name)));
       }
     }
+    long horizon = revision;
+    for (var reply : replies.entrySet()) {
+      JsonObject file = await(reply.getKey(), reply.getValue());
+      long at = Json.number(Json.object(file, "stat"), "revision");
+      unread.remove(reply.getKey());
+      store(reply.getKey(), Json.content(file), at, /* wasRead= */ true);
+      horizon = file.has("stat") ? Math.max(horizon, at) : Long.MAX_VALUE;
+    }
+    return unread.isEmpty() ? horizon : Long.MAX_VALUE;
   }
 
   private JsonObject params(String name) {

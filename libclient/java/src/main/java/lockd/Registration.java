@@ -16,7 +16,8 @@ public final class Registration implements AutoCloseable {
   private final Engine engine;
   private final String name;
   private final JsonObject params;
-  private final Watch watch; // Is closed to end the registration.
+  private final Watch watch; // Is closed when the registration has ended.
+  private final CompletableFuture<Void> closing = new CompletableFuture<>();
   private final CompletableFuture<Void> created = new CompletableFuture<>();
   private final CompletableFuture<String> lost = new CompletableFuture<>();
   private final CompletableFuture<Void> closed = new CompletableFuture<>(); // The handle is.
@@ -36,16 +37,43 @@ public final class Registration implements AutoCloseable {
     }
     long deadline = client.deadline();
     watch = client.watch(name).kinds("content", "delete").start();
-    engine.background(this::keep);
+    Registration earlier = enter();
+    // The last requests of an earlier registration must not follow those of this one.
+    (earlier != null ? earlier.closed : CompletableFuture.completedFuture(null))
+        .thenRun(() -> engine.background(this::keep));
     try {
       Link.await(created, deadline);
     } catch (TimeoutException e) {
-      watch.close();
-      throw new LockdException(LockdException.UNAVAILABLE, name + " wasn't registered in time");
-    } catch (InterruptedException e) {
-      watch.close();
+      end();
+      throw new LockdException(LockdException.UNKNOWN_OUTCOME, this.name + " wasn't registered in "
+          + "time, and won't stay registered, but an earlier file may be gone");
+    } catch (InterruptedException | RuntimeException e) {
+      end();
       throw e;
     }
+  }
+
+  /** Returns the client's earlier registration of the name, which must have ended, or null. */
+  private Registration enter() {
+    Registration earlier = engine.registrations.putIfAbsent(name, this);
+    while (earlier != null && earlier.watch.isClosed()) {
+      earlier.end();
+      if (engine.registrations.replace(name, earlier, this)) {
+        return earlier;
+      }
+      earlier = engine.registrations.putIfAbsent(name, this);
+    }
+    if (earlier != null) {
+      watch.close();
+      throw new LockdException("exists",
+          "this client has registered " + name + "; close that first");
+    }
+    return null;
+  }
+
+  private void end() {
+    watch.close();
+    closing.complete(null);
   }
 
   /**
@@ -62,7 +90,7 @@ public final class Registration implements AutoCloseable {
    */
   @Override
   public void close() {
-    watch.close();
+    end();
     if (!engine.closed) {
       Threads.awaitUninterruptibly(closed, Clock.after(engine.settings.timeout));
     }
@@ -80,21 +108,20 @@ public final class Registration implements AutoCloseable {
       }
     } catch (LockdException e) {
       if (!created.completeExceptionally(e) && !watch.isClosed() && !engine.closed) {
+        watch.close(); // First, so that a callback can register the name again.
         String message = "the registration of " + name + " is lost: " + e.getMessage();
         Engine.log(message);
         engine.reporter.callbacks.submit(() -> lost.complete(message));
       }
     }
-    if (file == null) {
-      watch.close();
-    }
-    watch.onClose(() -> engine.background(this::finish));
+    closing.thenRun(() -> engine.background(this::finish));
   }
 
   private void finish() {
     if (file != null) {
       closeHandle();
     }
+    engine.registrations.remove(name, this);
     closed.complete(null);
   }
 

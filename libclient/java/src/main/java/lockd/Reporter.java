@@ -5,8 +5,8 @@ package lockd;
 import java.util.concurrent.locks.LockSupport;
 
 /**
- * Completes the futures of lost locks, which runs the program's callbacks. Each lock normally gets
- * a thread of its own, so that one callback can't delay another. Without memory or threads, the
+ * Completes the futures of lost locks, which runs the program's callbacks. Each normally gets a
+ * thread of its own, so that one callback can't delay another. Without memory or threads, the
  * reporter's own thread does the work. The engine's monitor guards the fields.
  */
 final class Reporter {
@@ -77,15 +77,10 @@ final class Reporter {
 
   private boolean deliver(HeldLock lock) {
     try {
-      callbacks.start(lock::completeLost);
+      lock.completeLost(callbacks);
       return true;
-    } catch (RuntimeException | Error noThread) {
-      try {
-        lock.completeLost();
-        return true;
-      } catch (Error e) {
-        return false;
-      }
+    } catch (Error e) {
+      return false;
     }
   }
 }

@@ -94,12 +94,12 @@ public final class Watch implements AutoCloseable {
   private final JsonObject params; // With the latest cursor.
   private final Queue<JsonObject> queue = new ArrayDeque<>();
   private final Signal changed = new Signal();
-  private final CompletableFuture<Void> closed = new CompletableFuture<>();
   private Link link; // Where the watch is set or requested.
   private long number;
   private boolean isSet;
   private boolean resuming;
   private LockdException failure;
+  private volatile boolean closed;
 
   private Watch(Engine engine, JsonObject params) {
     this.engine = engine;
@@ -118,20 +118,14 @@ public final class Watch implements AutoCloseable {
   }
 
   @Override
-  public void close() {
-    closed.complete(null);
-    synchronized (this) {
-      queue.clear();
-      detach();
-    }
+  public synchronized void close() {
+    closed = true;
+    queue.clear();
+    detach();
   }
 
   boolean isClosed() {
-    return closed.isDone();
-  }
-
-  void onClose(Runnable action) {
-    closed.thenRun(action);
+    return closed;
   }
 
   synchronized void discardEvents() {
