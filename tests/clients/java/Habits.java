@@ -5,6 +5,7 @@ import java.lang.reflect.Field;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -120,12 +121,13 @@ final class Habits {
     new Thread(write).start();
     write.get();
     LockRequest changed = client.lock(name);
-    changed.shared();
+    final LockRequest kept = changed.shared();
     List<String> warnings = warnings();
     for (LockRequest request : List.of(readers, readers, changed, changed)) {
       expect(request.acquire().sequencer().contains("shared"), "a reader isn't shared");
     }
     expect(warnings.size() == 1, "the ignored result has caused the warnings " + warnings);
+    refused("a reader after a writer", kept::acquire);
   }
 
   private void unfinished() throws Exception {
@@ -133,6 +135,17 @@ final class Habits {
     List<CompletableFuture<Boolean>> steps =
         client.withLock(name, lock -> List.of(CompletableFuture.supplyAsync(lock::isValid, later)));
     expect(steps.get(0).get(), "a future");
+    CompletableFuture<Boolean> step = new CompletableFuture<>();
+    try {
+      client.withLock(name, lock -> {
+        later.execute(() -> step.complete(lock.isValid()));
+        Thread.currentThread().interrupt();
+        return Map.of("step", step);
+      });
+      faults.add("the interrupt was swallowed");
+    } catch (InterruptedException e) {
+      expect(step.getNow(false), "a future in a map, after an interrupt");
+    }
     refused("a stream", () -> client.withLock(name, lock -> Stream.of(1)));
     expect(client.lock(name).tryAcquire(Duration.ZERO).isPresent(), "the lock wasn't released");
   }
@@ -158,9 +171,18 @@ final class Habits {
     CompletableFuture<Void> end = new CompletableFuture<>();
     client.lock(name + "/0").acquire().lost().thenRun(end::join);
     HeldLock lock = client.lock(name + "/1").acquire();
+    lock.lost().thenRun(end::join);
     final CompletableFuture<String> told = lock.lost().thenApply(reason -> reason);
     lock.lost().cancel(true);
-    client.lock(name + "/inner").acquire().lost().thenRun(end::join);
+    try {
+      client.withLock(name + "/inner", inner -> {
+        Runnable close = () -> new FutureTask<>(inner::close, null).run();
+        return inner.lost().thenRun(close).join();
+      });
+      faults.add("a callback has hidden the loss from withLock()");
+    } catch (LockdException e) {
+      expect(!Thread.interrupted(), "the interrupt outlasts the lock");
+    }
     expect(told.get().contains("is lost"), "no reason");
     end.complete(null);
   }
@@ -187,6 +209,19 @@ final class Habits {
 
   /** The heap stays full until the holder is interrupted. Afterwards, the client must work. */
   private void noMemory() throws Exception {
+    CompletableFuture<Void> sleeps = new CompletableFuture<>();
+    FutureTask<Boolean> sleeper = new FutureTask<>(() -> {
+      client.lock(name + "/sleeper").interruptOnLoss().acquire();
+      sleeps.complete(null);
+      try {
+        Thread.sleep(60_000);
+        return false;
+      } catch (InterruptedException e) {
+        return true;
+      }
+    });
+    new Thread(sleeper).start();
+    sleeps.get();
     HeldLock lock = client.lock(name + "/full").interruptOnLoss().acquire();
     final CompletableFuture<String> lost = lock.lost();
     LockSupport.parkNanos(System.nanoTime() % 2); // Links both calls while there is memory.
@@ -203,6 +238,7 @@ final class Habits {
     }
     ballast = null;
     expect(Thread.interrupted(), "the holder wasn't interrupted");
+    expect(sleeper.get(), "a sleeping holder didn't get its InterruptedException");
     lost.get();
   }
 

@@ -25,13 +25,15 @@ module.exports = {
       ...[undefined, null, "", Promise.resolve(held)].map((guard) => ({ guard })),
       ...["ifGeneration", "ttlMs"].map((key) => ({ [key]: undefined })),
       ...["ifHeld", "held", "if_lock", "gaurd", "Guard", "generation", "ifGeneraton", "if", "ttl",
-        "TTL", "ttl_ms", "ttlSeconds", "timeout", "timeoutMS", "timoutMs", "ephemeral", "leaseMs"]
+        "TTL", "ttl_ms", "ttlSeconds", "timeout", "timeoutMS", "timoutMs", "ephemeral", "leaseMs",
+        "options", "guardedBy", "ttlInMs", "timeToLive", "waitTimeoutMs", "ifGenerationMatch"]
         .map((key) => ({ [key]: 1 }))]) {
       for await (const fault of accepted([() => put(options)])) {
         yield `${fault} with ${Object.entries(Object(options))}`;
       }
     }
     yield* accepted([
+      () => cell.put(name, "x", { ttlMs: 5000 }, { guard: held }),
       () => cell.transact({ then }, { guard: held }),
       () => cell.transact({ guard: held, then }),
       () => cell.transact({ when: [{ held }], then }),
@@ -76,6 +78,7 @@ module.exports = {
     yield* await failed.then(() => ["a lost rejection"], () => []);
     yield* accepted([
       () => cell.withLock(name, async function* () {}),
+      () => cell.withLock(name, () => new Set([{ then: (resolve) => resolve() }])),
       () => cell.withLock(name, () => (function* () {})()),
       () => cell.withLeadership(name, "", async () => (async function* () {})()),
     ]);

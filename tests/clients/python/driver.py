@@ -13,7 +13,7 @@ CODES = ((lockd.OutcomeUnknown, "unknown_outcome"), (lockd.LockLost, "not_held")
          (lockd.NotAcquired, "locked"), (lockd.Unavailable, "unavailable"),
          (lockd.Denied, "denied"))
 
-cell = held = None
+cell = held = snapshots = None
 printing = threading.Lock()
 
 
@@ -23,7 +23,7 @@ def send(line):
 
 
 def execute(request):
-    global cell, held
+    global cell, held, snapshots
     op, name = request["op"], request.get("name")
     if op == "connect":
         cell = lockd.connect(lease=request["lease_ms"] / 1000, timeout=request["timeout_ms"] / 1000)
@@ -39,6 +39,11 @@ def execute(request):
                  if_lock=held if "guard" in request else None)
     elif op == "get":
         return {"text": cell.get(name).text}
+    elif op == "mirror":
+        snapshots = cell.mirror(name).snapshots()
+    elif op == "next":
+        return {"files": {file: base64.b64encode(text.encode()).decode()
+                          for file, text in next(snapshots).items()}}
     elif op == "habit":
         return {"faults": list(getattr(habits, request["kind"])(cell, name))}
     else:

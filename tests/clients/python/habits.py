@@ -6,10 +6,10 @@ import asyncio
 import concurrent.futures
 import contextlib
 import gc
-import logging
 import os
 import threading
 import time
+import warnings
 
 import lockd
 import lockd.aio
@@ -26,14 +26,15 @@ def misuse(cell, name):
 
 
 def unused(cell, name):
-    warnings = []
-    logging.getLogger("lockd").addFilter(lambda line: warnings.append(line.getMessage()))
-    cell.lock(name)(lambda: None)()
-    yield from warnings
-    for _ in range(2):
-        cell.lock(name)
-    if len(warnings) != 1 or "locks nothing" not in warnings[0]:
-        yield f"the warnings are {warnings}"
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("default")
+        cell.lock(name)(lambda: None)()
+        {name: None}.setdefault(name, cell.lock(name))
+        yield from (str(each.message) for each in caught)
+        for _ in range(2):
+            cell.lock(name)
+    if len(caught) != 1 or "locks nothing" not in str(caught[0].message):
+        yield f"the warnings are {caught}"
 
 
 def unfinished(cell, name):

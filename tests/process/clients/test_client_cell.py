@@ -303,6 +303,7 @@ def _(language, cell, d):
         await_files(other, mirror, {})
         ask.process.send_signal(signal.SIGCONT)
         await_files(other, mirror, {"a": b"one"})
+        fails(ask.begin("register", name=name, content=b""), "exists", "close that first")
         assert not first.lost.is_set()
 
         second = other("register", name=name, content=b"two")
@@ -320,15 +321,17 @@ def _(language, cell, d):
         fails(ask.begin("register", name="acl/mine", content=b""), "denied")
 
 
-@each("a registration that has timed out leaves no file")
+@each("a registration that has timed out leaves no file, and doesn't disturb the next")
 def _(language, cell, d):
     with Gate(cell.master(), b"node.open") as gate, connected(language, cell) as other, \
             connected(language, cell, timeout_ms=SHORT_TIMEOUT_MS, LOCKD_ENDPOINTS=gate.address,
                       LOCKD_ONLY_GIVEN="1") as ask:
         watch = other("watch", name=f"{d}/a")
-        fails(ask.begin("register", name=f"{d}/a", content=b""), "unavailable")
+        fails(ask.begin("register", name=f"{d}/a", content=b""), "unknown_outcome")
+        again = ask.begin("register", name=f"{d}/a", content=b"again")
         gate.let_pass()
-        assert [other("next", watch)["kind"] for _ in range(2)] == ["created", "deleted"]
+        events = [other("next", watch)["kind"] for _ in range(3)]
+        assert events == ["created", "deleted", "created"] and again.result() is not None
 
 
 @each("a mirror shows transactions whole, with large files and across a failover", seconds=90)

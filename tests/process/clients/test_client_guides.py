@@ -102,7 +102,7 @@ def _():
         shell("esbuild lock.mjs --bundle --minify --platform=node --format=esm --outfile=b/l.mjs")
         (folder / "using.mts").write_text(blocks(read("guides/node.md"), "ts")[0])
         shell(f"{tools}/.bin/tsc --strict --module node16 --target es2022 "
-              "--lib es2022,dom,esnext.disposable --types '' using.mts")
+              "--lib es2022,dom,esnext.disposable using.mts")
         check_output((folder / "using.mts").read_text(), shell("node using.mjs"))
         check_output(programs("js")["lock"], shell("rm -r node_modules; node b/l.mjs"))
 
@@ -128,7 +128,7 @@ def _():
             check_output(program, shell(f"""cd use-{repository}; go mod init user
                 git config --global url.file://{folder}/{repository}/lockd-go.insteadOf \\
                     https://{module.removesuffix(".git")}
-                export GOPROXY=direct GOPRIVATE=git.example.com GIT_ALLOW_PROTOCOL=file
+                export GOPROXY=direct GOPRIVATE=git.example.com GIT_ALLOW_PROTOCOL=file:https
                 export GOPATH=$PWD/../path-{repository} GOFLAGS=-modcacherw
                 {command}
                 go run .; rm ../.gitconfig"""))

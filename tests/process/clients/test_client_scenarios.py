@@ -8,13 +8,15 @@ each language, beside its driver in tests/clients/.
 
 from __future__ import annotations
 
+import base64
+import itertools
 import socket
 import time
 
 from harness import protection
 from harness.drivers import SHORT_TIMEOUT_MS, Failed, fails
 from harness.networks import NameServer
-from harness.tap import PATIENCE, main, wait_for
+from harness.tap import PATIENCE, Threads, main, wait_for
 from harness.trials import scenario
 
 SHORT_LEASE_MS = 5000
@@ -189,8 +191,11 @@ def _(t):
             raise AssertionError(name)
         except Failed as error:
             # A C program has the name itself, and lockd_invalid_reason() if there is no answer.
-            assert t.library == "C" or name[1:] in str(error), error
-            assert t.library == "C" and name[0] == "/" or words in str(error), error
+            # lockctl doesn't repeat an invalid name, which may be a misplaced secret.
+            is_bad = name.startswith("/")
+            is_exempt = t.library == "C" or t.library == "lockctl" and is_bad
+            assert is_exempt or name in str(error), error
+            assert t.library == "C" and is_bad or words in str(error), error
 
 # ---------------------------------------------------------- Real networks and runtimes.
 
@@ -232,16 +237,17 @@ def _(t):
         assert t.library == "C" or "lockd_b.test" in str(error), error
 
 
-@scenario("a write of 200 KiB gets through an uplink of 640 kbit/s, and the lock stays")
+@scenario("a large write gets through an uplink of 640 kbit/s at once, and the lock stays")
 def _(t):
-    ask = t.connect(12000, timeout_ms=15000)
+    ask = t.connect(12000, timeout_ms=30000)
+    t.together()
     held = t.lock(ask)
     held.result()
-    t.together()
-    time.sleep(5)  # Until then, the C library is patient with a new connection.
-    t.uplink.bytes_per_s = 80_000
+    time.sleep(7.5)  # The C library is patient with a new connection.  A KeepAlive is due soon.
+    t.uplink.bytes_per_s, connections = 80_000, len(t.uplink.sockets)
     t.put(ask, size=200 << 10).result()
     assert ask("valid", held)["valid"]
+    assert len(t.uplink.sockets) == connections or t.library == "lockctl"
 
 
 @scenario("a client's own large writes don't starve its KeepAlives", {
@@ -290,6 +296,55 @@ def _(t):
     t.uplink.mend()
     t.put(ask).result()
     assert held.lost.wait(20 * PATIENCE)
+
+
+NO_MIRROR = {"C lockctl": "they have no mirror"}
+
+
+@scenario("a mirror stays current and consistent while large files keep changing", NO_MIRROR)
+def _(t):
+    ask, end = t.connect(), []
+
+    def write():
+        with t.cell.client() as client:
+            for number in itertools.takewhile(lambda _: not end, itertools.count()):
+                client.call("node.txn", then=[
+                    {"op": "put", "name": f"/ls/local/{t.name}/{name}", "parents": True,
+                     "content": f"{number:05}" * size}
+                    for name, size in ((number % 20, 1000), ("last", 1))])
+                time.sleep(0.005)
+
+    t.uplink.delay_s = 0.15
+    mirror, writer = ask("mirror", name=t.name), Threads()
+    writer.start(write)
+    try:
+        for _ in range(6):
+            files = {name: int(base64.b64decode(content)[:5])
+                     for name, content in ask("next", mirror)["files"].items()}
+            last = files.pop("last", -1)
+            assert sorted(files.values()) == list(range(max(0, last - 19), last + 1)), (last, files)
+    finally:
+        end.append(True)
+        writer.join()
+
+
+@scenario("a mirror follows a change of the client's rights", NO_MIRROR)
+def _(t):
+    def root(method, name, **params):
+        with t.cell.client(protection.ADMIN) as admin:
+            admin.call(method, name=f"/ls/local/{name}", **params)
+
+    ask = t.connect()
+    for name, readers in ("taken", "*"), ("granted", "nobody"):
+        t.put(ask, name=f"{t.name}/{name}").result()
+        root("node.put", f"acl/{name}-{t.library}", content=readers)
+        root("node.set_acl", f"{t.name}/{name}", read=f"{name}-{t.library}")
+    mirror = ask("mirror", name=t.name)
+    assert list(ask("next", mirror)["files"]) == ["taken"]
+    for name, readers in ("taken", "nobody"), ("granted", "*"):
+        root("node.put", f"acl/{name}-{t.library}", content=readers)
+    while list(ask("next", mirror)["files"]) != ["granted"]:
+        pass
 
 
 habit("an event loop that yields only every 2.5 s keeps its lock", "busy_loop", {

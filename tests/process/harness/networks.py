@@ -27,6 +27,7 @@ class Uplink(contextlib.AbstractContextManager):
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
         self.bytes_per_s = 0.0  # Toward the cell; 0: no limit.
+        self.delay_s = 0.0  # Before each piece toward the cell.
         self.on_large: Callable[[], object] | None = None  # Runs once, before a large request.
         self.state = "up"
         self.sockets: list[socket.socket] = []
@@ -84,6 +85,7 @@ class Uplink(contextlib.AbstractContextManager):
                 if is_up and len(data) == PIECE and self.on_large:
                     action, self.on_large = self.on_large, None
                     action()
+                time.sleep(self.delay_s if is_up else 0)
                 sink.sendall(data)
                 if is_up and self.bytes_per_s:
                     time.sleep(len(data) / self.bytes_per_s)

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import concurrent.futures
 import contextlib
 import itertools
 import os
@@ -19,6 +20,8 @@ from harness.tap import PATIENCE, Skip, Threads, case, note, wait_for
 from harness.user import unprivileged
 
 _NUMBERS = itertools.count()
+# A replica ends with the thread that has started it, and this thread outlasts all scenarios.
+_ACTOR = concurrent.futures.ThreadPoolExecutor(1)
 
 
 class Trial(contextlib.ExitStack):
@@ -44,9 +47,9 @@ class Trial(contextlib.ExitStack):
         return driver
 
     def together(self, action: Callable[[], Any] = lambda: None) -> Any:
-        """Waits for the other libraries.  One of them does the action, and all get its result."""
+        """Waits for the other libraries.  The action runs once, and all get its result."""
         if self.meeting.wait() == 0:
-            self.shared["result"] = action()
+            self.shared["result"] = _ACTOR.submit(action).result()
         self.meeting.wait()
         return self.shared["result"]
 
@@ -108,7 +111,6 @@ def _run_all(function: Callable[[Trial], None], cell: Cell, libraries: list[str]
         try:
             with Trial(library, cell, meeting, shared) as trial:
                 function(trial)
-            meeting.wait()  # A replica ends with the thread that has started it.
         except threading.BrokenBarrierError:
             pass
         except Skip as reason:
