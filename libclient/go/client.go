@@ -50,6 +50,7 @@ type Client struct {
 	sessions map[*session]bool
 	locks    map[*Lock]bool // Those that are held or awaited.
 
+	endedSessions uint64
 	registrations map[string]*Registration // The last of each name, until its handle is closed.
 	bindings
 }
@@ -231,6 +232,7 @@ func (c *Client) heldIn(s *session) (held []*Lock) {
 func (c *Client) endSession(s *session, reason string) {
 	if s.endReason == "" {
 		s.endReason = reason
+		c.endedSessions++
 		delete(c.sessions, s)
 		for _, l := range c.heldIn(s) {
 			l.lose(reason)

@@ -21,9 +21,10 @@ type Registration struct {
 	err     error         // Is set before done is closed.
 
 	// Only the registration's goroutine uses the rest.
-	stat    Stat
-	session *session
-	inDoubt bool // A session that has expired may have created the file.
+	stat          Stat
+	session       *session
+	endedSessions uint64 // The client's count before the file was created.
+	inDoubt       bool   // A session that has expired may have created the file.
 }
 
 // Register creates an ephemeral file and its directories, or takes over an ephemeral file that
@@ -144,6 +145,9 @@ func (r *Registration) open(p object) error {
 		k := r.client.newCall("node.open", r.name, forLocks)
 		k.params = encode(p)
 		k.needless = func() bool { return r.life.Err() != nil && !k.lostAttempt }
+		r.client.mu.Lock()
+		r.endedSessions = r.client.endedSessions
+		r.client.mu.Unlock()
 		opened, err := k.complete(r.client.life)
 		if err == nil {
 			r.stat, r.session, r.inDoubt = opened.file().Stat, k.session, false
@@ -178,12 +182,14 @@ func (r *Registration) repair() error {
 	return errors.New("another client has replaced or written the file")
 }
 
-// closeHandle reports whether the session that opened the file has answered, and so still lives.
+// closeHandle reports whether the file's session has answered, and so still lives. After a move,
+// that is a different session from the one that opened the file.
 func (r *Registration) closeHandle() bool {
 	k := r.client.newCall("node.close", r.name, forLocks)
 	k.params = encode(object{"name": r.name, "handle": r.handle, "if_instance": r.stat.Instance})
 	_, _ = k.complete(r.client.life)
 	r.client.mu.Lock()
 	defer r.client.mu.Unlock()
-	return k.session == r.session && r.session.endReason == "" && !r.client.closed
+	return !r.client.closed && (r.client.endedSessions == r.endedSessions ||
+		k.session == r.session && r.session.endReason == "")
 }

@@ -25,7 +25,7 @@ type tree struct {
 	horizon  uint64         // The events up to this revision must be applied before a snapshot.
 	listAt   time.Duration
 
-	hasGap, hasChanged bool
+	hasGap, hasChanged, hasSettled bool
 }
 
 type copied struct {
@@ -43,6 +43,7 @@ func (t *tree) settle(ctx context.Context) error {
 		}
 		failure := t.catchUp(ctx, l)
 		if failure == nil {
+			t.hasSettled = true
 			return nil
 		}
 		if failure.cause != nil || failure.data.Retry == "no" {
@@ -199,7 +200,8 @@ func (t *tree) await(ctx context.Context, name string, replies <-chan reply) (*r
 	switch {
 	case err == nil:
 		return r, nil
-	case err.Is(ErrNoNode), name != "" && (err.Is(ErrDenied) || err.Code == "wrong_kind"):
+	case err.Is(ErrNoNode), name != "" && err.Is(ErrDenied),
+		(name != "" || t.hasSettled) && err.Code == "wrong_kind":
 		return nil, nil
 	case err.data.Retry == "no":
 		return nil, newRefusal(t.watch.name, err)

@@ -34,6 +34,7 @@ export class Engine {
   readonly registrations = new Map<string, EphemeralFile>();
   readonly bindings = new Bindings(this);
   lastHandle = 0;
+  endedSessions = 0;
   closed = false;
   /** The cell to ask first about an unknown name. */
   home: Master;
@@ -122,6 +123,7 @@ export class Engine {
   end(session: Session, reason: string): void {
     if (session.endReason === undefined) {
       session.endReason = reason;
+      this.endedSessions++;
       this.sessions.delete(session);
       const lost = [...this.claims].filter((claim) => claim.dependsOn(session));
       lost.forEach((claim) => claim.lose(reason));

@@ -40,6 +40,7 @@ export class EphemeralFile implements Registration {
   private closing: Promise<unknown> | undefined;
   private stat: WireFile["stat"] | undefined;
   private session: Session | undefined;
+  private endedSessions = 0; // The engine's count before the file was created.
   private mayHaveOpened = false;
   private inDoubt = false; // A session that has expired may have created the file.
 
@@ -119,6 +120,7 @@ export class EphemeralFile implements Registration {
       const call = this.call<WireFile>("node.open", { ...option, handle: this.handle,
         content_base64: this.encoded, create: "file", ephemeral: true, parents: true }, "locks");
       call.isAbandoned = () => this.watch.closed && !call.hasLostAttempt;
+      this.endedSessions = this.engine.endedSessions;
       const opened = await unless(call.run(), "unknown_outcome");
       this.inDoubt = opened === undefined;
       if (opened !== undefined) {
@@ -146,12 +148,15 @@ export class EphemeralFile implements Registration {
     }
   }
 
-  /** Returns whether the session that opened the file has answered, and so still lives. */
+  /**
+   * Returns whether the file's session has answered, and so still lives.  After a move, that is a
+   * different session from the one that opened the file.
+   */
   private async closeHandle(): Promise<boolean> {
     const call =
       this.call("node.close", { handle: this.handle, if_instance: this.stat?.instance }, "locks");
     await call.run().catch(ignore);
-    return call.session === this.session && this.session?.endReason === undefined &&
-      !this.engine.closed;
+    return !this.engine.closed && (this.engine.endedSessions === this.endedSessions ||
+      (call.session === this.session && this.session?.endReason === undefined));
   }
 }

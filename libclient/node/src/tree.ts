@@ -35,6 +35,7 @@ export class Tree {
   private snapshot: Snapshot | undefined; // Is undefined after a change.
   private revision = 0; // Of the last event.
   private hasGap = true;
+  private hasSettled = false;
 
   constructor(private readonly engine: Engine, private readonly watch: Subscription,
     private readonly name: string) {}
@@ -45,6 +46,7 @@ export class Tree {
       const link = await this.watch.ensure();
       try {
         await this.catchUp(link);
+        this.hasSettled = true;
         return (this.snapshot ??= new Map([...this.files].map(([name, { file }]) => [name, file])));
       } catch (error) {
         if (!(error instanceof LockdError) || error.data.retry === "no") {
@@ -179,7 +181,8 @@ export class Tree {
       const name = below === "" ? this.name : `${this.name}/${below}`;
       return await link.send<T>(method, { name, ...more });
     } catch (error) {
-      if (hasCode(error, "no_node") || (below !== "" && hasCode(error, "denied", "wrong_kind"))) {
+      if (hasCode(error, "no_node") || (below !== "" && hasCode(error, "denied")) ||
+          ((below !== "" || this.hasSettled) && hasCode(error, "wrong_kind"))) {
         return undefined;
       }
       throw error;

@@ -40,6 +40,7 @@ final class Engine {
   final Set<HeldLock> locks = Collections.newSetFromMap(new HashMap<>());
   final Bindings bindings = new Bindings(this);
   long lastHandle;
+  volatile long endedSessions;
   volatile boolean closed;
   boolean stopped;
   /** A lock may be lost, or its sessions may not have been given up yet. */
@@ -132,6 +133,7 @@ final class Engine {
   void end(Session session, String reason) {
     if (session.endReason == null) {
       session.endReason = reason;
+      endedSessions++;
       mustCheckLocks = true;
       sessions.remove(session);
       heldIn(session).forEach(lock -> lock.lose(reason));

@@ -185,6 +185,10 @@ public final class HeldLock implements AutoCloseable {
     }
   }
 
+  boolean isLost() {
+    return lossReason != null;
+  }
+
   /** Like close(), but also throws if a callback has closed the lock after its loss. */
   void endBlock() {
     close();

@@ -57,18 +57,17 @@ final class LockedWork {
   private static void finish(HeldLock lock, Collection<?> parts) throws InterruptedException {
     InterruptedException interrupt = null;
     for (Object part : parts) {
-      while (true) {
+      while (lock.isValid()) {
         try {
           await(part);
           break;
         } catch (InterruptedException e) {
           interrupt = e;
         }
-        if (!lock.isValid()) {
-          parts.forEach(LockedWork::stop);
-          throw interrupt;
-        }
       }
+    }
+    if (lock.isLost()) {
+      parts.forEach(LockedWork::stop);
     }
     if (interrupt != null) {
       throw interrupt;

@@ -37,6 +37,7 @@ final class MirrorTree {
   private long revision; // Of the last event.
   private boolean hasGap;
   private boolean isSettled;
+  private boolean wasSettled;
   private Link link;
   private long deadline;
 
@@ -60,7 +61,7 @@ final class MirrorTree {
           files.forEach((name, known) -> copy.put(name, known.file()));
           snapshot = Collections.unmodifiableMap(copy);
         }
-        isSettled = true;
+        isSettled = wasSettled = true;
         return snapshot;
       } catch (LockdException e) {
         if (e.retry().equals("no")) {
@@ -201,7 +202,8 @@ final class MirrorTree {
     try {
       return Link.await(reply, deadline);
     } catch (LockdException e) {
-      if (e.is("no_node") || !name.isEmpty() && e.is(LockdException.DENIED, "wrong_kind")) {
+      if (e.is("no_node") || !name.isEmpty() && e.is(LockdException.DENIED)
+          || (!name.isEmpty() || wasSettled) && e.is("wrong_kind")) {
         return new JsonObject();
       }
       throw e;

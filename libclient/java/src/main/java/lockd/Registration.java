@@ -25,6 +25,7 @@ public final class Registration implements AutoCloseable {
   // Only one background task at a time uses the rest.
   private Node file;
   private Session session;
+  private long endedSessions; // The engine's count before the file was created.
   private boolean inDoubt; // A session that has expired may have created the file.
 
   Registration(LockdClient client, String name, byte[] content) throws InterruptedException {
@@ -131,6 +132,7 @@ public final class Registration implements AutoCloseable {
       Call call = new Call(engine, "node.open", name, Session.Purpose.LOCKS, params.deepCopy());
       Json.set(call.params, option, value);
       call.isNeedless = () -> watch.isClosed() && !call.hasLostAttempt;
+      endedSessions = engine.endedSessions;
       try {
         file = Node.of(call.finish());
         session = call.session;
@@ -172,7 +174,10 @@ public final class Registration implements AutoCloseable {
     }
   }
 
-  /** Returns whether the session that opened the file has answered, and so still lives. */
+  /**
+   * Returns whether the file's session has answered, and so still lives. After a move, that is a
+   * different session from the one that opened the file.
+   */
   private boolean closeHandle() {
     Call call = new Call(engine, "node.close", name, Session.Purpose.LOCKS,
         Json.of("name", name, "handle", params.get("handle"), "if_instance", file.instance()));
@@ -182,7 +187,8 @@ public final class Registration implements AutoCloseable {
       // The node or the session is gone.
     }
     synchronized (engine) {
-      return call.session == session && session.endReason == null && !engine.closed;
+      return !engine.closed && (engine.endedSessions == endedSessions
+          || call.session == session && session.endReason == null);
     }
   }
 }
