@@ -151,6 +151,7 @@ final class Habits {
   }
 
   private void nested() throws Exception {
+    CompletableFuture<Void> job = new CompletableFuture<>();
     try {
       client.withLock(name + "/outer", outer -> {
         try {
@@ -158,12 +159,13 @@ final class Habits {
         } catch (LockdException e) {
           expect(e.is("lock_lost") && e.getCause() instanceof InterruptedException, e.toString());
         }
-        expect(Thread.currentThread().isInterrupted(), "the interrupt was swallowed");
-        return null;
+        expect(Thread.interrupted(), "the interrupt was swallowed");
+        return job;
       });
       faults.add("the outer loss wasn't reported");
     } catch (LockdException e) {
       expect(e.is("lock_lost") && !Thread.interrupted(), "the interrupt outlasts the lock");
+      expect(job.isCancelled(), "the returned future still runs");
     }
   }
 

@@ -358,6 +358,14 @@ def _(language, cell, d):
             seen = int(shown["small"])
         threads.join()
         fails(ask.begin("mirror", name=f"{d}/small"), "wrong_kind", f"{d}/small")
+        deep = ask("mirror", name=f"{d}/deep")
+        ask("txn", writes={f"{d}/deep/large": None})
+        ask("delete", name=f"{d}/deep"), ask("put", name=f"{d}/deep", content=b"")
+        ok(cell.admin("acl", "set", "--change", "", f"{d}/deep"))  # The mirror lists it again.
+        await_files(ask, deep, {})
+        time.sleep(0.3)
+        ask("delete", name=f"{d}/deep"), ask("put", name=f"{d}/deep/a", content=b"")
+        await_files(ask, deep, {"a": b""})
 
 
 @each("a mirror of many files is complete, also after more events than a watch queues", seconds=90)

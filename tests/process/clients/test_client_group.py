@@ -76,6 +76,7 @@ def busy_moves(language):
         group.form()
         with connected(language, group.root) as ask:
             ask("put", name="d/counter", content=b"0")
+            registration = ask("register", name="d/instance", content=b"")
             done, end, threads = [], [], Threads()
 
             def count():
@@ -98,6 +99,9 @@ def busy_moves(language):
                 end.append(True)
                 threads.join()
             assert sorted(done) == list(range(1, len(done) + 1))
+            group.ctl("group", "pin", "d", group.other("d").name)
+            ask("delete", name="d/instance")
+            assert registration.lost.wait(30)
 
 
 for each in LANGUAGES:

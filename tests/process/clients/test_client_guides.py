@@ -120,7 +120,7 @@ def _():
         module, make = "git.example.com/team/lockd-go.git", ROOT / "tools/packaging/repositories.sh"
         shell(f"{make} plain {PACKAGES}/lockd-*.tgz; {make} named {PACKAGES}/lockd-*.tgz {module}")
         source = programs("go")["lock"]
-        for repository, command, program in (
+        for repository, install, program in (
                 ("named", f"go get {module}@v0.5.0", source.replace('"lockd"', f'"{module}"')),
                 ("plain", blocks(read("guides/go.md"), "sh")[1], source)):
             (folder / f"use-{repository}").mkdir()
@@ -130,7 +130,7 @@ def _():
                     https://{module.removesuffix(".git")}
                 export GOPROXY=direct GOPRIVATE=git.example.com GIT_ALLOW_PROTOCOL=file:https
                 export GOPATH=$PWD/../path-{repository} GOFLAGS=-modcacherw
-                {command}
+                {install}
                 go run .; rm ../.gitconfig"""))
         (folder / "lock.mjs").write_text(programs("js")["lock"])
         shell(f"npm init -y; npm install git+file://{folder}/plain/lockd-node#v0.5.0")

@@ -14,7 +14,7 @@ import socket
 import time
 
 from harness import protection
-from harness.drivers import SHORT_TIMEOUT_MS, Failed, fails
+from harness.drivers import SHORT_TIMEOUT_MS, Failed
 from harness.networks import NameServer
 from harness.tap import PATIENCE, Threads, main, wait_for
 from harness.trials import scenario
