@@ -342,7 +342,7 @@ static void continue_without_lock(struct call *c, uint64_t now_ms, enum lockd_rc
 }
 
 /* Only the cell's reply shows whether the lock was busy, so the call exceeds its timeout for that
- * reply, but not during an outage. */
+ * reply.  It awaits the end of a failover, but not that of an outage. */
 static void on_acquire_deadline(struct call *c, uint64_t now_ms)
 {
     if (!call_maybe_received(c)) {
@@ -353,8 +353,10 @@ static void on_acquire_deadline(struct call *c, uint64_t now_ms)
         begin_cancel(c, now_ms);
         c->overtime_until_ms = c->deadline_ms;
     }
-    if (now_ms < c->overtime_until_ms && silence_is_answering(c->engine, now_ms)) {
-        c->deadline_ms = min_of(c->overtime_until_ms, now_ms + SILENCE_ANSWER_MS);
+    if (now_ms < c->overtime_until_ms) {
+        c->deadline_ms = min_of(c->overtime_until_ms, silence_outage_at_ms(c->engine, now_ms));
+    }
+    if (now_ms < c->deadline_ms) {
         call_set_timer(c);
     } else {
         continue_without_lock(c, now_ms, LOCKD_E_UNKNOWN);

@@ -22,6 +22,8 @@
  */
 #include "libclient/engine/internal.h"
 
+#include "paxos/base/min_max.h"
+
 enum {
     IDLE_DOUBLINGS = 4,        /* Limit on doubling the time between probes. */
     WATCHES_QUIET_MS = 6000,   /* Silence before a probe if there are only watches: the master
@@ -48,17 +50,16 @@ uint64_t silence_timeout_ms(const struct engine *e, uint64_t now_ms)
     return e->one_shots > 0 || link_is_uploading(&e->link) || ms > limit_ms ? limit_ms : ms;
 }
 
-bool silence_is_answering(struct engine *e, uint64_t now_ms)
+uint64_t silence_outage_at_ms(struct engine *e, uint64_t now_ms)
 {
     const struct link *l = &e->link;
     if (l->state != LINK_READY) {
-        return false;
+        return (e->endpoints.searching ? e->endpoints.since_ms : now_ms) + SILENCE_OUTAGE_MS;
     }
     if (l->probe->state != CALL_SENT) {
         call_send(l->probe, now_ms);
     }
-    return now_ms < l->probe->sent_ms + SILENCE_ANSWER_MS ||
-           now_ms < l->received_ms + SILENCE_ANSWER_MS;
+    return max_of(l->probe->sent_ms, l->received_ms) + SILENCE_OUTAGE_MS;
 }
 
 void silence_request_sent(struct engine *e, uint64_t now_ms)

@@ -5,20 +5,18 @@
 #ifndef LIBCLIENT_ENGINE_SILENCE_H
 #define LIBCLIENT_ENGINE_SILENCE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct engine;
 
 enum { SILENCE_MS = 300 }; /* Silence before a probe, and the timeout of the probe. */
 
-enum { SILENCE_ANSWER_MS = 500 };
+enum { SILENCE_OUTAGE_MS = 1500 }; /* A failover is over sooner. */
 
 uint64_t silence_timeout_ms(const struct engine *e, uint64_t now_ms);
 
-/* Whether the client has a master that isn't known to be silent.  Probes it, so that a call after
- * SILENCE_ANSWER_MS returns false unless bytes have arrived. */
-bool silence_is_answering(struct engine *e, uint64_t now_ms);
+/* When the cell will count as out of reach, unless a master answers before.  Probes the master. */
+uint64_t silence_outage_at_ms(struct engine *e, uint64_t now_ms);
 
 /* Call after sending a request. */
 void silence_request_sent(struct engine *e, uint64_t now_ms);

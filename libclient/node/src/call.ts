@@ -14,6 +14,7 @@ const PAUSE_MS_MAX = 250;
 const HOPS_AT_ONCE = 2;
 const WAITING_MS = 20; // An acquire without a reply after this long leaves the window.
 export const PROBE_MS = 500; // A master that doesn't answer by then is silent.
+const FAILOVER_MS = 1500; // A longer search for the master is an outage.
 
 /**
  * A client has two sessions in a cell.  If it wrote in the session of its locks, a deletion could
@@ -45,6 +46,7 @@ export class Call<T> {
   private trouble = "no answer";
   private master: Master;
   private probedAt: number | undefined; // While a probe is unanswered.
+  private lostAt = -Infinity; // When an attempt was last lost.
   private wasAnswered = false; // A probe was.
 
   constructor(private readonly engine: Engine, private readonly request: Request) {
@@ -77,7 +79,7 @@ export class Call<T> {
     return this.wasAnswered && this.hasLostAttempt && this.inFlight && this.patienceMs() > 0;
   }
 
-  /** Probes the master.  Returns how long it may still take to answer; 0 if it is silent. */
+  /** Probes the master.  Returns how long it or its successor may still take; 0 in an outage. */
   patienceMs(): number {
     const link = this.master.current();
     if (link !== undefined && this.probedAt === undefined) {
@@ -87,7 +89,8 @@ export class Call<T> {
       });
       link.flush();
     }
-    return link === undefined ? 0 : Math.max(0, (this.probedAt ?? 0) + PROBE_MS - now());
+    const until = link === undefined ? this.lostAt + FAILOVER_MS : (this.probedAt ?? 0) + PROBE_MS;
+    return Math.max(0, until - now());
   }
 
   timeout(): LockdError {
@@ -206,6 +209,7 @@ export class Call<T> {
   private noteRefusal({ code, data }: LockdError): void {
     this.hasLostAttempt = data.final !== true && data.retry !== "new" &&
       (this.hasLostAttempt || data.maybe_executed === true);
+    this.lostAt = data.maybe_executed === true ? now() : this.lostAt;
     if (code === "session_expired" && this.session !== undefined) {
       this.engine.expired(this.session, data);
     } else if (data.bind !== undefined && this.session !== undefined) {

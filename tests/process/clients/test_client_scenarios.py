@@ -153,12 +153,12 @@ def outage(t, begin):
     ask = t.connect(timeout_ms=SHORT_TIMEOUT_MS)
     t.rival()
     t.put(ask).result()
-    assert code_of(t.lock(ask, wait_ms=2000)) == "locked"
+    assert code_of(t.lock(ask, wait_ms=5000)) == "locked"
     t.together()
     begin()
     began = time.monotonic()
-    assert code_of(t.lock(ask, wait_ms=2000)) in ("unavailable", "unknown_outcome")
-    assert time.monotonic() - began < 2 + 1.9  # A cell that answers would get 2 or 3 s more.
+    assert code_of(t.lock(ask, wait_ms=4000)) in ("unavailable", "unknown_outcome")
+    assert time.monotonic() - began < 4 + 1.9  # A cell that answers would get 2 or 3 s more.
     assert code_of(ask.begin("get", name=t.name)) == "unavailable"
 
 

@@ -131,19 +131,18 @@ static void test_timeout(void **state)
     memcpy(id, r.id.data, r.id.size);
     waiting.id.data = id;
     advance(w, 200);
-    for (int probes = 0; probes < 3; probes++) { /* A slow master that answers is no outage. */
-        r = expect(w, OP_CELL_STATUS);
-        reply_status(w, &r, /* serving= */ true, NULL, 65537);
-        if (probes == 0) {
-            r = expect(w, OP_LOCK_CANCEL);
-            assert_int_equal(r.cancel, waiting.request);
-            assert_int_not_equal(r.request, waiting.request);
-            reply_ok(w, &r);
-        }
-        advance(w, SILENCE_ANSWER_MS);
-    }
     r = expect(w, OP_CELL_STATUS);
     reply_status(w, &r, /* serving= */ true, NULL, 65537);
+    r = expect(w, OP_LOCK_CANCEL);
+    assert_int_equal(r.cancel, waiting.request);
+    assert_int_not_equal(r.request, waiting.request);
+    reply_ok(w, &r);
+    for (unsigned ms = 0; ms < SILENCE_OUTAGE_MS + 500; ms += 100) { /* It is slow, but answers. */
+        advance(w, 100);
+        while (next_request(w, &r)) {
+            reply_status(w, &r, /* serving= */ true, NULL, 65537);
+        }
+    }
     assert_int_equal(o.times, 0);
     reply_error(w, &waiting, WIRE_CANCELLED);
     assert_int_equal(o.rc, LOCKD_E_TIMEOUT);
@@ -288,8 +287,8 @@ static void test_cancel_unsent_acquire(void **state)
     world_free(w);
 }
 
-/* During an outage, the call ends at its timeout, and the outcome is unknown.  If the lock was
- * granted, the client releases it later. */
+/* The call ends once the failover has become an outage, and the outcome is unknown.  If the lock
+ * was granted, the client releases it later. */
 static void test_timeout_unconfirmed(void **state)
 {
     (void)state;
@@ -299,7 +298,7 @@ static void test_timeout_unconfirmed(void **state)
     struct lockd_lock *lock = acquire(w, s, 500, &o);
     expect(w, OP_LOCK_ACQUIRE);
     lose_link(w);
-    const uint64_t until_ms = w->now_ms + 500;
+    const uint64_t until_ms = w->now_ms + SILENCE_OUTAGE_MS;
     while (w->now_ms < until_ms) {
         assert_int_equal(o.times, 0);
         if (engine_request(w->engine)->link != 0) {
@@ -310,7 +309,7 @@ static void test_timeout_unconfirmed(void **state)
     assert_int_equal(o.times, 1);
     assert_int_equal(o.rc, LOCKD_E_UNKNOWN);
     engine_lock_free(lock, w->now_ms);
-    refuse_until(w, until_ms + 4000); /* A KeepAlive is due by then. */
+    refuse_until(w, until_ms + 3000); /* A KeepAlive is due by then. */
     reconnect_to_master(w);
     struct wire_request r = expect(w, OP_SESSION_KEEPALIVE);
     reply_ok(w, &r);

@@ -17,6 +17,7 @@ final class Call {
   private static final int HOPS_AT_ONCE = 2;
   private static final long WAITING_MS = 20; // An acquire without a reply then leaves the window.
   private static final long PROBE_MS = 500; // A master that doesn't answer by then is silent.
+  private static final long FAILOVER_MS = 1500; // A longer search for the master is an outage.
 
   final JsonObject params;
   /** Runs under the engine's monitor, just before each attempt. */
@@ -41,6 +42,7 @@ final class Call {
   private String trouble = "no answer";
   private CompletableFuture<JsonObject> probe;
   private long probedAt;
+  private long lostAt; // When an attempt was last lost.
   private boolean isSilent; // The last look at the master has found none, or no answer.
 
   Call(Engine engine, String method, String name, Session.Purpose purpose, JsonObject params) {
@@ -79,7 +81,7 @@ final class Call {
     return new LockdException(LockdException.UNAVAILABLE, method + " has timed out: " + trouble);
   }
 
-  /** Like run(), but exceeds waitUntil only while the master answers. */
+  /** Like run(), but exceeds waitUntil only for a master that answers, or a failover. */
   JsonObject runAcquire(long deadline) throws InterruptedException, TimeoutException {
     long until = waitUntil == Clock.NEVER ? deadline
         : waitUntil - Math.min(Math.max(0, waitUntil - Clock.now()) / 4 * 3, PROBE_MS);
@@ -90,10 +92,12 @@ final class Call {
         boolean isProlonged = hasLostAttempt && awaited != null && probe != null && probe.isDone();
         probe();
         long now = Clock.now();
-        if (now >= deadline || now >= waitUntil && (isSilent || isProlonged)) {
+        long patientUntil = !isSilent ? probedAt + PROBE_MS
+            : hasLostAttempt ? lostAt + FAILOVER_MS : 0;
+        if (now >= deadline || now >= waitUntil && (now >= patientUntil || isProlonged)) {
           throw e;
         }
-        until = now < waitUntil ? waitUntil : Math.min(probedAt + PROBE_MS, deadline);
+        until = now < waitUntil ? waitUntil : Math.min(patientUntil, deadline);
       }
     }
   }
@@ -304,6 +308,7 @@ final class Call {
   private void noteRefusal(LockdException error) {
     hasLostAttempt = !Json.flag(error.data, "final") && !error.retry().equals("new")
         && (hasLostAttempt || Json.flag(error.data, "maybe_executed"));
+    lostAt = Json.flag(error.data, "maybe_executed") ? Clock.now() : lostAt;
     synchronized (engine) {
       if (error.is(LockdException.EXPIRED)) {
         engine.expired(session, error);
