@@ -157,6 +157,10 @@ void rights_use(struct world *w, uint32_t agent, uint32_t seat)
 static void check_locks(struct world *w, const struct replica *r, const char *principal,
                         const struct service_reply *reply)
 {
+    /* A reply that has waited behind events shows an earlier state, whose rights are gone. */
+    if (reply->revision != lease_position(service_state(r->service)).revision) {
+        return;
+    }
     for (uint32_t i = 0; i < reply->locks_count; i++) {
         const struct bytes path = reply->locks[i].path;
         if (lease_check_right(service_state(r->service), path, text(principal), LEASE_READ) !=
