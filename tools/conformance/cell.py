@@ -239,7 +239,7 @@ class Cell:
         elif session is not None:
             return session
         if any(other.id == key.partition("-")[0] for other in self.sessions.values()):
-            raise self.refused("denied")
+            raise self.refused("denied", "not allowed without the session's key")
         raise self.refused("session_expired")
 
     def _renew(self, session: Session, stopped: bool = False) -> None:
