@@ -98,11 +98,12 @@ static bool has_sent_enough(const struct engine *e, uint64_t now_ms)
            (e->commands_due >= ENGINE_OVERLOAD_COMMANDS && now_ms < e->overloaded_until_ms);
 }
 
-/* After a pause of the process, a call may come before the timer that puts its session in jeopardy.
- * The queue is woken when the session is renewed or closed. */
-static bool has_lapsed(const struct lockd_session *s, uint64_t now_ms)
+/* Whether the session may have ended, which would leave the outcome of a sent call unknown.  After
+ * a pause of the process, a call may come before the timer that puts its session in jeopardy.  The
+ * queue is woken when the session is renewed or closed. */
+static bool may_have_ended(const struct lockd_session *s, uint64_t now_ms)
 {
-    return s != NULL && now_ms >= s->valid_until_ms && s->closing == NULL;
+    return s != NULL && (now_ms >= s->valid_until_ms || s->is_unconfirmed) && s->closing == NULL;
 }
 
 /* Sends urgent calls first, then watches, then one call of each queue in turn. */
@@ -118,7 +119,7 @@ void call_queues_pump(struct engine *e, uint64_t now_ms)
         struct call_queue *queue = LIST_ELEMENT(e->runnable.next, struct call_queue, runnable);
         list_remove(&queue->runnable);
         c = call_queue_next(queue);
-        if (c != NULL && !has_lapsed(queue->session, now_ms) && !bulk_holds_back(c)) {
+        if (c != NULL && !may_have_ended(queue->session, now_ms) && !bulk_holds_back(c)) {
             send_if_admitted(c, now_ms);
             call_queue_wake(e, queue);
         }

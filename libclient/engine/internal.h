@@ -87,6 +87,7 @@ struct lockd_session {
     uint64_t grace_ms;
     uint64_t renewed_ms;       /* When the request was sent that last renewed the lease. */
     uint64_t renewed_link;     /* The number of the connection that last renewed it. */
+    bool is_unconfirmed;       /* The cell was replaced after the last renewal. */
     uint64_t valid_until_ms;   /* The lease is valid before this time, by the client's count. */
     uint64_t doubted_ms;       /* The lease then ends at `doubted_until_ms`, unless the cell
                                 * has answered; TIMER_NEVER: there is no doubt. */

@@ -357,6 +357,21 @@ static bool is_stale(struct link *l, uint64_t now_ms, const struct wire_status *
     return now_ms < l->stale_until_ms;
 }
 
+/* A cell that was restored or wiped has a new id, and may not know the sessions. */
+static void note_cell_id(struct engine *e, struct wire_text id)
+{
+    struct link *l = &e->link;
+    if (id.size != sizeof l->cell_id || memcmp(id.data, l->cell_id, id.size) == 0) {
+        return;
+    }
+    memcpy(l->cell_id, id.data, id.size);
+    for (struct list *at = e->sessions.next; at != &e->sessions; at = at->next) {
+        struct lockd_session *s = LIST_ELEMENT(at, struct lockd_session, at);
+        s->is_unconfirmed = true;
+        session_keepalive_now(s);
+    }
+}
+
 static void use_master(struct engine *e, uint64_t now_ms, const struct wire_status *status)
 {
     struct link *l = &e->link;
@@ -371,9 +386,7 @@ static void use_master(struct engine *e, uint64_t now_ms, const struct wire_stat
     }
     l->has_new_master = l->epoch != 0 && epoch != l->epoch;
     l->epoch = epoch;
-    if (status->cell_id.size == sizeof l->cell_id) {
-        memcpy(l->cell_id, status->cell_id.data, sizeof l->cell_id);
-    }
+    note_cell_id(e, status->cell_id);
     l->stale_until_ms = 0;
     l->silent_epoch = 0;
     choose_spare(e);

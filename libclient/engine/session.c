@@ -229,6 +229,7 @@ static void extend(struct lockd_session *s, uint64_t sent_ms, uint64_t now_ms,
         sent_ms + lease_ms * (1000000 - s->engine->config.drift_ppm) / 1000000;
     s->lease_ms = lease_ms;
     s->renewed_link = s->engine->link.number;
+    s->is_unconfirmed = false;
     s->doubted_ms = TIMER_NEVER;
     s->next_keepalive_ms = sent_ms + keepalive_interval_ms(s);
     if (until_ms > s->valid_until_ms) {

@@ -329,6 +329,39 @@ static void test_window_of_bytes(void **state)
     world_free(w);
 }
 
+/* A restored cell may know the session, and a wiped one doesn't.  Either outcome is known. */
+static void test_call_to_a_new_cell(void **state)
+{
+    (void)state;
+    const struct wire_text id = {.data = "0000000000000002", .size = 16};
+    const struct wire_status status = {.serving = true, .epoch = 1, .cell_id = id, .digest = id};
+    for (unsigned is_wiped = 0; is_wiped < 2; is_wiped++) {
+        struct world *w = world_new("10.0.0.1");
+        struct outcome o = {.times = 0};
+        struct lockd_session *s = open_session(w);
+        lose_link(w);
+        put(w, s, &o);
+        while (engine_request(w->engine)->link == 0) {
+            advance(w, 10);
+        }
+        connect_link(w);
+        struct wire_request r = expect(w, OP_CELL_STATUS);
+        reply(w, &r, (struct wire_reply){.status = &status});
+        r = expect(w, OP_SESSION_KEEPALIVE);
+        expect_nothing(w);
+        if (is_wiped) {
+            reply_error(w, &r, WIRE_SESSION_EXPIRED);
+        } else {
+            reply_ok(w, &r);
+            r = expect(w, OP_NODE_PUT);
+            reply_ok(w, &r);
+        }
+        assert_int_equal(o.times, 1);
+        assert_int_equal(o.rc, is_wiped ? LOCKD_E_EXPIRED : LOCKD_OK);
+        world_free(w);
+    }
+}
+
 /* The connection may have died unnoticed, and would leave the outcome unknown. */
 static void test_one_shot_after_a_freeze(void **state)
 {
@@ -582,6 +615,7 @@ int main(void)
         cmocka_unit_test(test_overloaded),
         cmocka_unit_test(test_window_of_bytes),
         cmocka_unit_test(test_one_shot_after_a_freeze),
+        cmocka_unit_test(test_call_to_a_new_cell),
         cmocka_unit_test(test_overloaded_window),
         cmocka_unit_test(test_reads),
         cmocka_unit_test(test_any_order_of_members),
