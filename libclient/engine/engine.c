@@ -501,6 +501,19 @@ void engine_note_revision(struct engine *e, uint64_t revision)
     e->newest_position.revision = e->newest_revision; /* Cached answers return it. */
 }
 
+void engine_cell_replaced(struct engine *e)
+{
+    e->newest_position = (struct position){.epoch = 0};
+    e->newest_revision = 0;
+    for (struct list *at = e->sessions.next; at != &e->sessions; at = at->next) {
+        struct lockd_session *s = LIST_ELEMENT(at, struct lockd_session, at);
+        s->is_unconfirmed = true;
+        session_keepalive_now(s);
+    }
+    watches_cell_replaced(e);
+    observers_cell_replaced(e);
+}
+
 const char *engine_last_error(const struct engine *e)
 {
     const char *trouble = e->group != NULL ? group_trouble(e) : NULL;

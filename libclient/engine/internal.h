@@ -294,6 +294,9 @@ void engine_note_refusal(struct engine *e, const struct wire_reply *reply);
 /* Record the newest state that an answer, or an event, has shown. */
 void engine_note_position(struct engine *e, const struct position *position);
 void engine_note_revision(struct engine *e, uint64_t revision);
+/* Call when the master's cell has a new id, because it was restored or wiped.  It may not know the
+ * sessions, and its revisions and tokens may have begun again. */
+void engine_cell_replaced(struct engine *e);
 /* Queues an event, unless it is queued already. */
 void event_push(struct engine *e, struct event_node *node);
 /* Like call_report(), for a result without a call. */
@@ -411,6 +414,8 @@ void handle_destroy(struct lockd_handle *handle);
 /* observer.c */
 /* False: out of memory.  The cell must send the event again. */
 bool observer_event(struct lockd_observer *o, const struct wire_event *event);
+/* Forgets the leaders, because a different one may get the same token. */
+void observers_cell_replaced(struct engine *e);
 /* Takes the newest leader.  NULL: the program has it already. */
 struct lockd_leader *observer_take(struct lockd_observer *o);
 void observer_destroy(struct lockd_observer *o, uint64_t now_ms);

@@ -357,18 +357,14 @@ static bool is_stale(struct link *l, uint64_t now_ms, const struct wire_status *
     return now_ms < l->stale_until_ms;
 }
 
-/* A cell that was restored or wiped has a new id, and may not know the sessions. */
 static void note_cell_id(struct engine *e, struct wire_text id)
 {
     struct link *l = &e->link;
-    if (id.size != sizeof l->cell_id || memcmp(id.data, l->cell_id, id.size) == 0) {
-        return;
-    }
-    memcpy(l->cell_id, id.data, id.size);
-    for (struct list *at = e->sessions.next; at != &e->sessions; at = at->next) {
-        struct lockd_session *s = LIST_ELEMENT(at, struct lockd_session, at);
-        s->is_unconfirmed = true;
-        session_keepalive_now(s);
+    if (id.size == sizeof l->cell_id) {
+        if (l->cell_id[0] != 0 && memcmp(id.data, l->cell_id, id.size) != 0) {
+            engine_cell_replaced(e);
+        }
+        memcpy(l->cell_id, id.data, id.size);
     }
 }
 
@@ -500,6 +496,9 @@ static void not_serving(struct engine *e, uint64_t now_ms, const struct wire_sta
     e->link.answers_reads = !wire_is_forming(status);
     if (e->link.answers_reads && !needs_master(e) &&
         e->link.forwarding.request != FORWARDING_GRANTED) {
+        if (e->link.cell_id[0] == 0) { /* Only a master can show that the cell was replaced. */
+            note_cell_id(e, status->cell_id);
+        }
         use_replica(e, now_ms, status->epoch);
         return;
     }

@@ -47,7 +47,7 @@ struct link {
     uint64_t silent_since_ms;   /* When the last probe of a silent connection began. */
     uint32_t idle_probes;       /* Answered probes in a row with no other request between. */
     uint64_t epoch;             /* The epoch of the last master with which the link was READY. */
-    char cell_id[16];           /* The id of that master's cell; not terminated. */
+    char cell_id[16];           /* The id of the cell, not terminated; zeros: unknown. */
     uint64_t stale_until_ms;    /* Older masters are refused until then; 0: none was met. */
     /* The epoch of the last master that the link left because it was silent; 0: none. */
     uint64_t silent_epoch;

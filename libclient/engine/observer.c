@@ -368,6 +368,15 @@ bool observer_event(struct lockd_observer *o, const struct wire_event *event)
     return !o->lacks_read;
 }
 
+void observers_cell_replaced(struct engine *e)
+{
+    for (struct list *at = e->observers.next; at != &e->observers; at = at->next) {
+        struct lockd_observer *o = LIST_ELEMENT(at, struct lockd_observer, at);
+        o->reported.written = o->next_term.written = 0; /* No leader's term equals these. */
+        o->known_token = o->searched = 0;
+    }
+}
+
 /* ---------------------------------------------------------------- open, free */
 
 static struct lockd_observer *observer_new(struct engine *e, const char *name,

@@ -390,6 +390,16 @@ bool watch_settle(struct lockd_watch *w, uint64_t revision)
     return true;
 }
 
+void watches_cell_replaced(struct engine *e)
+{
+    for (uint32_t i = 0; i < e->watches.slots.capacity; i++) {
+        struct lockd_watch *w = e->watches.slots.items[i];
+        if (w != NULL) {
+            w->left_source |= w->source == e;
+        }
+    }
+}
+
 /* A watch that is being set stays in its page until that is answered. */
 static void on_moved(struct lockd_watch *w, uint64_t now_ms)
 {

@@ -42,7 +42,7 @@ struct lockd_watch {
     bool has_revision; /* `received_revision` is valid: resume from there. */
     bool was_set;
     bool moved;            /* While SETTING: the cell has sent the event `moved`. */
-    bool left_source;      /* The name has left the cell of `source`. */
+    bool left_source;      /* The name has left the cell of `source`, or that was replaced. */
     uint32_t redirects;    /* Events `moved` since the watch was last set. */
     /* The engine whose cell has sent the events so far; NULL: none has yet. */
     struct engine *source;
@@ -90,6 +90,8 @@ void watches_close(struct engine *e);
 /* Times out the watches that were never set, except for those without a deadline. */
 void watches_give_up(struct engine *e, uint64_t now_ms);
 void watches_free(struct engine *e);
+/* Makes the watches owe a gap. */
+void watches_cell_replaced(struct engine *e);
 void watches_notified(struct engine *e, uint64_t now_ms, const struct wire_notification *n);
 void watches_check(const struct engine *e);
 
@@ -115,7 +117,7 @@ void watch_set_timer(struct lockd_watch *w);
 void watch_tick(struct lockd_watch *w, uint64_t now_ms);
 
 /* Whether the watch must report a gap: it can't resume, because its name has moved to a
- * different cell.  The watch is then set from the current revision. */
+ * different cell, or the cell was replaced.  The watch is then set from the current revision. */
 static inline bool watch_owes_gap(const struct lockd_watch *w)
 {
     return w->source != NULL && (w->source != w->engine || w->left_source);

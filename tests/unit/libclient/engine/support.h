@@ -415,6 +415,19 @@ static inline void reconnect_to_master(struct world *w)
     connect_to_master(w);
 }
 
+/* The same, but the cell has a new id. */
+static inline void reconnect_to_new_cell(struct world *w)
+{
+    const struct wire_text id = {.data = "0000000000000002", .size = 16};
+    const struct wire_status status = {.serving = true, .epoch = 1, .cell_id = id, .digest = id};
+    while (engine_request(w->engine)->link == 0) {
+        advance(w, 10);
+    }
+    connect_link(w);
+    const struct wire_request r = expect(w, OP_CELL_STATUS);
+    reply(w, &r, (struct wire_reply){.status = &status});
+}
+
 static inline struct lockd_session *begin_session(struct world *w, struct outcome *o)
 {
     const struct lockd_session_options options = {

@@ -531,6 +531,26 @@ static void test_observe_over_fail_over(void **state)
     world_free(w);
 }
 
+/* A wiped cell is at a lower revision, and its leader has the token of the earlier one. */
+static void test_observe_new_cell(void **state)
+{
+    (void)state;
+    struct world *w = world_new("10.0.0.1");
+    struct reports reports = {.text = ""};
+    const uint64_t id = observe_no_leader(w, &reports);
+    event_of(w, id, WIRE_GRANTED, 11, 11, NULL);
+    event_of(w, id, WIRE_WRITTEN, 12, 0, "a");
+    event_of(w, id, WIRE_CONTENDED, 50, 0, NULL);
+    lose_link(w);
+    reconnect_to_new_cell(w);
+    struct wire_request r = expect(w, OP_WATCH_ADD);
+    reply_ok_at(w, &r, 12);
+    r = expect(w, OP_NODE_GET);
+    reply_file(w, &r, 12, 11, 12, "b");
+    assert_string_equal(reports.text, "11=a;11=b;");
+    world_free(w);
+}
+
 /* A final error is reported once, and ends the observer's reads. */
 static void test_observe_refused(void **state)
 {
@@ -596,6 +616,7 @@ int main(void)
         cmocka_unit_test(test_observe_reads_again),
         cmocka_unit_test(test_observe_without_memory_for_a_read),
         cmocka_unit_test(test_observe_over_fail_over),
+        cmocka_unit_test(test_observe_new_cell),
         cmocka_unit_test(test_observe_refused),
         cmocka_unit_test(test_observe_by_polling),
     };

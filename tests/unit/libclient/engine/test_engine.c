@@ -333,21 +333,14 @@ static void test_window_of_bytes(void **state)
 static void test_call_to_a_new_cell(void **state)
 {
     (void)state;
-    const struct wire_text id = {.data = "0000000000000002", .size = 16};
-    const struct wire_status status = {.serving = true, .epoch = 1, .cell_id = id, .digest = id};
     for (unsigned is_wiped = 0; is_wiped < 2; is_wiped++) {
         struct world *w = world_new("10.0.0.1");
         struct outcome o = {.times = 0};
         struct lockd_session *s = open_session(w);
         lose_link(w);
         put(w, s, &o);
-        while (engine_request(w->engine)->link == 0) {
-            advance(w, 10);
-        }
-        connect_link(w);
-        struct wire_request r = expect(w, OP_CELL_STATUS);
-        reply(w, &r, (struct wire_reply){.status = &status});
-        r = expect(w, OP_SESSION_KEEPALIVE);
+        reconnect_to_new_cell(w);
+        struct wire_request r = expect(w, OP_SESSION_KEEPALIVE);
         expect_nothing(w);
         if (is_wiped) {
             reply_error(w, &r, WIRE_SESSION_EXPIRED);

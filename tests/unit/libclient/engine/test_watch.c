@@ -198,6 +198,25 @@ static void test_gap(void **state)
     world_free(w);
 }
 
+/* A wiped cell can't know that the watch's revision isn't one of its own. */
+static void test_new_cell(void **state)
+{
+    (void)state;
+    struct world *w = world_new("10.0.0.1");
+    struct reported t = {.count = 0};
+    struct wire_request r;
+    uint64_t id;
+    watch_set(w, &t, &id);
+    lose_link(w);
+    reconnect_to_new_cell(w);
+    assert_int_equal(expect_add(w, &r).from, WIRE_ANY);
+    reply_ok_at(w, &r, 60);
+    assert_int_equal(t.count, 1);
+    assert_int_equal(t.changes[0], LOCKD_GAP);
+    assert_int_equal(t.revisions[0], 60);
+    world_free(w);
+}
+
 /* The old master ends all watches, and names the new master. */
 static void test_end(void **state)
 {
@@ -625,6 +644,7 @@ int main(void)
         cmocka_unit_test(test_events_and_progress),
         cmocka_unit_test(test_resume),
         cmocka_unit_test(test_gap),
+        cmocka_unit_test(test_new_cell),
         cmocka_unit_test(test_end),
         cmocka_unit_test(test_end_twice),
         cmocka_unit_test(test_pages),
