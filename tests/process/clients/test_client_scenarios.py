@@ -52,7 +52,7 @@ def habit_with_loss(title, kind, exempt, last_lock="inner"):
     def _(t):
         ask = with_short_lease(t)
         done = ask.begin("habit", kind=kind, name=t.name)
-        t.await_holder(f"{t.name}/{last_lock}")
+        t.await_claim(f"{t.name}/{last_lock}")
         time.sleep(0.5)  # For the grant.
         t.uplink.cut()
         assert not done.result(90 * PATIENCE)["faults"], done["faults"]
@@ -166,6 +166,17 @@ scenario("a dead cell differs from a busy lock, and calls return by their timeou
     lambda t: outage(t, t.uplink.refuse))
 scenario("a silent cell differs from a busy lock, and calls return by their timeout")(
     lambda t: outage(t, t.uplink.cut))
+
+
+@scenario("an outage that begins during a wait isn't reported as a busy lock")
+def _(t):
+    ask = t.connect()
+    t.rival()
+    t.together()
+    wait = t.lock(ask, wait_ms=8000)
+    t.await_claim(f"{t.name}-lock", count=2)
+    t.uplink.refuse()
+    assert code_of(wait) in ("unavailable", "unknown_outcome")
 
 
 @scenario("a reply that has arrived during a pause isn't reported as a timeout")
@@ -290,11 +301,14 @@ def _(t):
     t.together(lambda: (replica.kill(), replica.start(), t.cell.master()))  # Raises the epoch.
     ask = t.connect(**protection.certificate(protection.USER), LOCKD_CREDENTIAL_FILE="")
     held = t.lock(ask)
-    held.result(), t.put(ask).result()
+    held.result()
+    for _ in range(5):  # The new cell stays at a lower revision.
+        t.put(ask).result()
     t.uplink.refuse()
     t.together(recreate)
     t.uplink.mend()
     t.put(ask).result()
+    ask("get", name=t.name)
     assert held.lost.wait(20 * PATIENCE)
 
 

@@ -69,10 +69,12 @@ class Trial(contextlib.ExitStack):
             acquire = {"name": f"/ls/local/{name or self.name + '-lock'}", "parents": True}
             client.call("lock.acquire", session=key, request=1, **acquire)
 
-    def await_holder(self, name: str) -> None:
+    def await_claim(self, name: str, count: int = 1) -> None:
+        """Waits until the lock has so many holders and waiters."""
         with self.cell.client() as client:
-            wait_for(f"a holder of {name}", lambda: any(
-                each["name"].endswith(name) for each in client.read("lock.list")["locks"]), 30)
+            wait_for(f"a claim to {name}", lambda: any(
+                each["name"].endswith(name) and len(each["claims"]) >= count
+                for each in client.read("lock.list")["locks"]), 30)
 
     @contextlib.contextmanager
     def frozen(self, ask: Driver) -> Iterator[None]:

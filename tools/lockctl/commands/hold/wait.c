@@ -100,6 +100,19 @@ static void refuse_late(struct hold *h)
     refuse(h, " within %g s", (double)h->wait_ms / 1000);
 }
 
+/* The time is over, and the last request has ended without an answer. */
+static void give_up_unanswered(struct hold *h)
+{
+    char trouble[512];
+    lockd_client_trouble(h->ctl->client, trouble, sizeof trouble);
+    if (h->tried_again || trouble[0] == '\0') {
+        refuse_late(h);
+    } else {
+        hold_not_acquired(h, (int)report_failure(h->ctl, awaited(h), LOCKD_E_UNAVAILABLE,
+                                                 /* answer= */ NULL, /* creates= */ true));
+    }
+}
+
 void hold_not_requested(struct hold *h, enum lockd_rc rc)
 {
     if (rc != LOCKD_E_EXPIRED || !resume_soon(h)) {
@@ -186,14 +199,15 @@ void hold_on_lock(void *context, const struct lockd_answer *answer)
     case LOCKD_E_LOCKED:
         if (!h->tried_again) {
             refuse(h, ": %s", lockd_strerror(answer->rc));
-            return;
+        } else {
+            refuse_late(h);
         }
-        break;
+        return;
     case LOCKD_E_TIMEOUT:
-        if (try_again(h)) {
-            return;
+        if (!try_again(h)) {
+            refuse_late(h);
         }
-        break;
+        return;
     case LOCKD_E_UNKNOWN:
     case LOCKD_E_EXPIRED:
         if (resume_soon(h)) {
@@ -210,7 +224,7 @@ void hold_on_lock(void *context, const struct lockd_answer *answer)
             return;
         }
     }
-    refuse_late(h);
+    give_up_unanswered(h);
 }
 
 /* --------------------------------------------------------------------- the wait */
@@ -254,7 +268,7 @@ bool hold_not_reopened(struct hold *h, enum lockd_rc rc)
     }
     h->phase = HOLD_WAITING;
     if (!resume_soon(h)) {
-        refuse_late(h);
+        give_up_unanswered(h);
     }
     return true;
 }
@@ -314,7 +328,7 @@ void hold_resume(struct hold *h)
     } else if (clock_until_ms(h->resume_ms) == 0) {
         h->resume_ms = UINT64_MAX;
         if (time_left_ms(h) == 0) {
-            refuse_late(h);
+            give_up_unanswered(h);
         } else {
             request_again(h);
         }
