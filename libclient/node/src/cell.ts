@@ -14,7 +14,7 @@ import { closable, type Usable } from "./iterator";
 import type { Params } from "./link";
 import { acquire, type Held, type LockOptions, REPLY_MS } from "./lock";
 import { DirectoryCopy, type Mirror } from "./mirror";
-import { checkNoMore, checkOptions, checkWork, finish, unhandled } from "./misuse";
+import { checkNoMore, checkOptions, checkWork, finish } from "./misuse";
 import { fullName, lockOf, topOf } from "./names";
 import { checkTimeout, type Options, Settings } from "./options";
 import { EphemeralFile, type Registration } from "./registration";
@@ -279,10 +279,11 @@ export class Cell {
 
   private async use<T>(held: Usable<Held>, work: (held: Held) => T | Promise<T>): Promise<T> {
     let result: T;
-    let hasRejection: boolean;
     try {
       result = await work(held);
-      hasRejection = typeof result === "object" && result !== null && await finish(result);
+      if (typeof result === "object" && result !== null) {
+        await finish(result);
+      }
     } catch (error) {
       // Work that the lock's signal has aborted throws an error of its own, such as AbortError.
       const lost: unknown = held.valid ? undefined : held.signal.reason;
@@ -291,7 +292,7 @@ export class Cell {
         ? new LockdError(lost.code, lost.message, {}, error) : error;
     }
     await held[Symbol.asyncDispose]();
-    return hasRejection ? unhandled(result) : result;
+    return result;
   }
 
   private async write(wire: WireOperation, options: CallOptions): Promise<WireFile> {

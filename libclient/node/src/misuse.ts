@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import { types } from "node:util";
+import { inspect, types } from "node:util";
 import { invalid } from "./errors";
 
 /**
@@ -61,9 +61,13 @@ function checkUnknown(what: string, key: string, known: readonly string[]): void
   if (advice !== undefined) {
     throw invalid(`${message}; ${advice}`);
   }
+  warnOnce(`${message}, and ignores it`);
+}
+
+function warnOnce(message: string): void {
   if (!warned.has(message) && warned.size < WARNINGS_MAX) {
     warned.add(message);
-    process.emitWarning(`${message}, and ignores it`, "LockdWarning");
+    process.emitWarning(message, "LockdWarning");
   }
 }
 
@@ -126,22 +130,42 @@ function isLazy(part: unknown): boolean {
     (isGenerator(part) || ("then" in part && typeof part.then === "function"));
 }
 
-/**
- * Waits for the promises in an array, set or map that the work has returned, and refuses work that
- * hasn't begun.  Returns whether one of the promises was rejected.
- */
-export async function finish(result: object): Promise<boolean> {
-  const parts: unknown[] = Array.isArray(result) ? result.flat(2)
-    : types.isSet(result) || types.isMap(result) ? [...result.values()] : [result];
-  const outcomes = await Promise.allSettled(parts.filter(types.isPromise));
-  if (parts.some(isLazy)) {
-    throw invalid(UNFINISHED);
-  }
-  return outcomes.some(({ status }) => status === "rejected");
+function partsOf(value: object): Iterable<unknown> {
+  return Array.isArray(value) || types.isSet(value) ? value
+    : types.isMap(value) ? [...value.keys(), ...value.values()] : [];
 }
 
-/** Renews the promises in an array, so that Node reports a rejection that the program ignores. */
-export function unhandled<T>(result: T): T {
-  return (Array.isArray(result) ? result.map(unhandled)
-    : types.isPromise(result) ? result.then() : result) as T;
+/** The wait for a promise has handled its rejection, so Node no longer reports that. */
+function warnOfRejection(reason: unknown): void {
+  warnOnce(`a promise that work under a lock has returned was rejected: ${
+    types.isNativeError(reason) ? reason.message : inspect(reason)}`);
+}
+
+/**
+ * Waits for the promises that the work has returned, at any depth of arrays, sets, maps and
+ * promises.  Refuses work that hasn't begun.
+ */
+export async function finish(result: object): Promise<void> {
+  const parts = new Set<object>();
+  const search = async (value: unknown): Promise<void> => {
+    const pending = [];
+    for (const found = [value]; found.length > 0;) {
+      const part = found.pop();
+      if (typeof part !== "object" || part === null || parts.has(part)) {
+        continue;
+      }
+      parts.add(part);
+      if (types.isPromise(part)) {
+        pending.push(part.then(search, warnOfRejection));
+      }
+      for (const inner of partsOf(part)) {
+        found.push(inner);
+      }
+    }
+    await Promise.all(pending);
+  };
+  await search(result);
+  if ([...parts].some(isLazy)) {
+    throw invalid(UNFINISHED);
+  }
 }

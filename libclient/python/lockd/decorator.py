@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import gc
 import inspect
 from typing import Any, Callable, Dict, List, Optional, Tuple, TypeVar
 
@@ -13,6 +14,7 @@ from lockd.request import Wanted
 
 F = TypeVar("F", bound=Callable[..., Any])
 
+CONTAINERS = (list, tuple, set, frozenset, dict)
 # The last two are what @contextmanager and @asynccontextmanager make of a generator.
 _LAZY = (map, filter, contextlib._GeneratorContextManager, contextlib._AsyncGeneratorContextManager)
 
@@ -46,6 +48,18 @@ def stop_if_unfinished(item: Any) -> bool:
         item.close()
         return True
     return inspect.isasyncgen(item) or isinstance(item, _LAZY)
+
+
+def _work_in(container: object) -> List[Any]:
+    """The futures and coroutines at any depth of built-in containers."""
+    parts, seen = [container], {id(container)}
+    for part in parts:
+        if type(part) in CONTAINERS:
+            new = {id(each): each for each in gc.get_referents(part)
+                   if gc.is_tracked(each) and id(each) not in seen}
+            seen.update(new)
+            parts.extend(new.values())
+    return [part for part in parts if is_future(part) or inspect.iscoroutine(part)]
 
 
 class Function:
@@ -147,9 +161,7 @@ class Decorated(Function):
 
     def finished(self, result: Any) -> Any:
         """The function's result.  Raises TypeError if that is work that has yet to run."""
-        parts = [result]
-        if type(result) in (list, tuple, set):
-            parts = [part for part in result if is_future(part) or inspect.iscoroutine(part)]
+        parts = _work_in(result) if type(result) in CONTAINERS else [result]
         unfinished = [part for part in parts if stop_if_unfinished(part)]
         if not unfinished:
             return result

@@ -140,11 +140,11 @@ final class Habits {
       client.withLock(name, lock -> {
         later.execute(() -> step.complete(lock.isValid()));
         Thread.currentThread().interrupt();
-        return Map.of("step", step);
+        return Map.of("step", List.of(CompletableFuture.completedFuture(Map.of(step, 1))));
       });
       faults.add("the interrupt was swallowed");
     } catch (InterruptedException e) {
-      expect(step.getNow(false), "a future in a map, after an interrupt");
+      expect(step.getNow(false), "a nested future, after an interrupt");
     }
     refused("a stream", () -> client.withLock(name, lock -> Stream.of(1)));
     expect(client.lock(name).tryAcquire(Duration.ZERO).isPresent(), "the lock wasn't released");
@@ -160,7 +160,8 @@ final class Habits {
           expect(e.is("lock_lost") && e.getCause() instanceof InterruptedException, e.toString());
         }
         expect(Thread.interrupted(), "the interrupt was swallowed");
-        return job;
+        var minimal = new CompletableFuture<>().minimalCompletionStage();
+        return List.of(minimal, job, minimal.thenApply(value -> value));
       });
       faults.add("the outer loss wasn't reported");
     } catch (LockdException e) {

@@ -74,8 +74,15 @@ module.exports = {
   async *unfinished(cell, name) {
     const [step] = await cell.withLock(name, (held) => [sleep(200).then(() => held.valid)]);
     yield* await step ? [] : ["an array of promises"];
-    const [failed] = await cell.withLock(name, () => [Promise.reject(new Error("mine"))]);
-    yield* await failed.then(() => ["a lost rejection"], () => []);
+    for (const wrap of [(step) => new Map([[1, [[[step]]]]]), (step) => new Map([[step, 1]]),
+      (step) => [Promise.resolve([step])]]) {
+      let nested;
+      await cell.withLock(name, (held) => wrap(nested = sleep(200).then(() => held.valid)));
+      yield* await nested ? [] : [`${wrap}`];
+    }
+    const warned = once(process, "warning"); // An unhandled rejection would end the driver.
+    await cell.withLock(name, () => [Promise.reject(new Error("mine"))]);
+    yield* (await warned)[0].message.includes("mine") ? [] : ["a lost rejection"];
     yield* accepted([
       () => cell.withLock(name, async function* () {}),
       () => cell.withLock(name, () => new Set([{ then: (resolve) => resolve() }])),

@@ -41,6 +41,7 @@ def unfinished(cell, name):
     with concurrent.futures.ThreadPoolExecutor() as pool:
         for what, work in {"a future": lambda: pool.submit(time.sleep, 0.3),
                            "futures": lambda: [pool.submit(time.sleep, 0.3)],
+                           "nested": lambda: {"all": [{pool.submit(time.sleep, 0.3): 1}]},
                            "a generator": lambda: (step for step in range(2))}.items():
             with contextlib.suppress(TypeError):
                 cell.lock(name)(work)()

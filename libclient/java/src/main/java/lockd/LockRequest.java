@@ -90,8 +90,8 @@ public final class LockRequest {
 
   /**
    * Runs the work under the lock, and interrupts it if the lock is lost. If the work returns a
-   * future or a thread, or a collection of them, the lock is held until they have ended, even
-   * after an interrupt. A loss cancels them.
+   * future or a thread, also within collections, maps or other futures, the lock is held until they
+   * have ended, even after an interrupt. A loss cancels them.
    *
    * @throws LockdException {@code lock_lost} if the lock didn't last until the end. The work's own
    *     exception, such as InterruptedException, is then the cause.

@@ -2,11 +2,14 @@
 
 package lockd;
 
-import java.util.Arrays;
+import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Collections;
+import java.util.IdentityHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ExecutionException;
@@ -24,7 +27,7 @@ final class LockedWork {
     T result;
     try {
       result = work.run(lock);
-      finish(lock, partsOf(result));
+      finish(lock, result);
     } catch (Exception | Error failure) {
       try {
         lock.endBlock();
@@ -42,28 +45,47 @@ final class LockedWork {
     return result;
   }
 
-  private static Collection<?> partsOf(Object result) {
-    return result instanceof Collection<?> all ? all
-        : result instanceof Map<?, ?> map ? map.values()
-        : result instanceof Object[] array ? Arrays.asList(array)
-        : result instanceof Optional<?> optional ? optional.stream().toList()
-        : Collections.singleton(result);
+  /** Adds the value's futures, threads and streams, at any depth of containers. */
+  private static void search(Object value, Set<Object> seen, List<Object> work) {
+    for (List<Object> found = new ArrayList<>(Collections.singleton(value)); !found.isEmpty();) {
+      Object part = found.remove(found.size() - 1);
+      if (part instanceof Future || part instanceof CompletionStage || part instanceof Thread
+          || isLazy(part)) {
+        if (seen.add(part)) {
+          work.add(part);
+        }
+      } else if (part instanceof Collection<?> all && seen.add(part)) {
+        found.addAll(all);
+      } else if (part instanceof Map<?, ?> map && seen.add(part)) {
+        found.addAll(map.keySet());
+        found.addAll(map.values());
+      } else if (part instanceof Object[] array && seen.add(part)) {
+        Collections.addAll(found, array);
+      } else if (part instanceof Optional<?> optional) {
+        optional.ifPresent(found::add);
+      }
+    }
+  }
+
+  private static boolean isLazy(Object part) {
+    return part instanceof BaseStream || part instanceof Flow.Publisher;
   }
 
   /**
    * An interrupt can't stop the parts, so it ends the wait only if the lock is lost anyway. Even
    * cancel() would only hide that a future's work still runs.
    */
-  private static void finish(HeldLock lock, Collection<?> parts) throws InterruptedException {
+  private static void finish(HeldLock lock, Object result) throws InterruptedException {
+    Set<Object> seen = Collections.newSetFromMap(new IdentityHashMap<>());
+    List<Object> parts = new ArrayList<>();
+    search(result, seen, parts);
     InterruptedException interrupt = null;
-    for (Object part : parts) {
-      while (lock.isValid()) {
-        try {
-          await(part);
-          break;
-        } catch (InterruptedException e) {
-          interrupt = e;
-        }
+    for (int done = 0; done < parts.size() && lock.isValid();) {
+      try {
+        search(await(parts.get(done)), seen, parts);
+        done++;
+      } catch (InterruptedException e) {
+        interrupt = e;
       }
     }
     if (lock.isLost()) {
@@ -72,32 +94,37 @@ final class LockedWork {
     if (interrupt != null) {
       throw interrupt;
     }
-    if (parts.stream().anyMatch(
-        part -> part instanceof BaseStream || part instanceof Flow.Publisher)) {
+    if (parts.stream().anyMatch(LockedWork::isLazy)) {
       throw LockdException.invalid("the work of withLock() has returned a stream, which would run "
           + "after the release; collect it within the work");
     }
   }
 
-  private static void await(Object part) throws InterruptedException {
+  /** Returns a future's result, or null. */
+  private static Object await(Object part) throws InterruptedException {
     try {
       if (part instanceof CompletionStage<?> stage) {
-        stage.toCompletableFuture().get();
+        return stage.toCompletableFuture().get();
       } else if (part instanceof Future<?> future) {
-        future.get();
+        return future.get();
       } else if (part instanceof Thread thread && thread != Thread.currentThread()) {
         thread.join();
       }
     } catch (ExecutionException | CancellationException expected) {
       // The program finds the failure in the future.
     }
+    return null;
   }
 
   private static void stop(Object part) {
-    if (part instanceof Future<?> future) {
-      future.cancel(/* mayInterruptIfRunning= */ true);
-    } else if (part instanceof Thread thread && thread != Thread.currentThread()) {
-      thread.interrupt();
+    try {
+      if (part instanceof Future<?> future) {
+        future.cancel(/* mayInterruptIfRunning= */ true);
+      } else if (part instanceof Thread thread && thread != Thread.currentThread()) {
+        thread.interrupt();
+      }
+    } catch (UnsupportedOperationException expected) {
+      // A minimal stage can't be cancelled, but the other parts can.
     }
   }
 }
