@@ -3,6 +3,7 @@
 allows, also after a change of master.  An administrator who has locked everyone out
 regains access through the local socket."""
 
+import collections
 import pathlib
 import re
 import subprocess
@@ -152,7 +153,7 @@ class Fixture:
     def check(self):
         """Makes every request as every principal."""
         table = (*TABLE, ("lock.check", {"sequencer": self.sequencer}, "reader", "ok"))
-        denials = set()
+        denials, messages = set(), collections.defaultdict(set)
         self.admin.keep_alive()
         for method, params, allowed, expected in table:
             # First those that are denied: their requests must change nothing.
@@ -162,9 +163,14 @@ class Fixture:
                 wanted = expected if principal in allowed else "denied"
                 assert name == wanted, f"{principal}: {method} {params}: {got}, not {wanted}"
                 if name == "denied" and method != "node.txn":  # That one names the part.
-                    denials.add((got.code, got.message, *sorted(got.data)))
-        # All denials are alike, so that they reveal nothing about the node.
+                    denials.add((got.code, *sorted(got.data)))
+                    messages[method].add(got.message)
+        # A denial depends on the method alone, so that it reveals nothing about the node.
         assert len(denials) == 1, denials
+        assert all(len(texts) == 1 for texts in messages.values()), messages
+        for method, right in (("node.get", "read"), ("lock.acquire", "write"),
+                              ("node.set_acl", "change")):
+            assert f"the right to {right}" in messages[method].pop(), method
         for method, params in OF_ROOT:
             for principal in PRINCIPALS:
                 got = self.attempt(principal, method, params)
