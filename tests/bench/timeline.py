@@ -150,9 +150,9 @@ def find_puts(client: int, events: list[Event]) -> list[Put]:
     return [put for put in puts if put is not None]
 
 
-def draw(put: Put, client: int) -> None:
+def draw(put: Put, client: int, processes: set[int]) -> None:
     begin, length = put.moments[0], put.moments[-1] - put.moments[0]
-    followers = sorted({e.process for e in put.events} - {client, put.master})
+    followers = sorted(processes - {client, put.master})  # One may have had no turn in this put.
     names = {client: "client", put.master: "master", **{f: "follower" for f in followers}}
     print(f"{'':17}0{f'{length:.0f} us':>{COLUMNS - 1}}")
     for process, name in names.items():
@@ -182,7 +182,8 @@ def main() -> None:
     if not puts:
         sys.exit("timeline.py: the traces have no whole put")
     medians = [statistics.median(step) for step in zip(*(put.steps() for put in puts))]
-    draw(min(puts, key=lambda put: sum(abs(a - b) for a, b in zip(put.steps(), medians))), client)
+    typical = min(puts, key=lambda put: sum(abs(a - b) for a, b in zip(put.steps(), medians)))
+    draw(typical, client, {e.process for put in puts for e in put.events})
     print(f"| step | median of {len(puts):,} puts, us |\n|---|---|")
     for name, median in zip(STEPS, medians):
         print(f"| {name} | {median:.0f} |")

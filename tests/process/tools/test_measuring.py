@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """pairs.py and timeline.py of tests/bench run with a real cell.  Their figures don't matter."""
 
+import contextlib
+import io
 import pathlib
 import re
 import runpy
@@ -51,6 +53,16 @@ def _() -> None:
     assert len(re.findall(r"^.{17}[.srqw=]{72}$", text, re.MULTILINE)) == 7, text
     steps = [int(us) for us in re.findall(r"\| (-?\d+) \|$", text, re.MULTILINE)]
     assert len(steps) == 9 and min(steps) > 0, text
+
+
+@case("timeline.py draws a follower that did nothing during the put", seconds=10)
+def _() -> None:
+    timeline = runpy.run_path(str(BENCH / "timeline.py"))
+    events = [timeline["Event"](at, at + 1, process, process, timeline["Call"].SEND, 3)
+              for at, process in enumerate((1, 2, 3))]
+    with contextlib.redirect_stdout(io.StringIO()) as text:
+        timeline["draw"](timeline["Put"](events, 2, [0, 3]), 1, {1, 2, 3, 4})
+    assert text.getvalue().count("follower") == 2, text.getvalue()
 
 
 main()
