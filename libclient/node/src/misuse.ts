@@ -29,6 +29,7 @@ const TELLING = /^(guard(?=ed$|$)|generation$|sequencer$|timeout$|ttl$)/;
 
 const warned = new Set<string>();
 const WARNINGS_MAX = 100;
+const SEARCHED_MAX = 10_000; // A warning isn't worth a longer search of a large result.
 
 function stem(key: string): string {
   return key.replace(/(?:_ms|Ms|MS|_?(?:[Mm]illis|[Ss]econds|[Ss]ecs?))$/, "")
@@ -141,6 +142,41 @@ function warnOfRejection(reason: unknown): void {
     types.isNativeError(reason) ? reason.message : inspect(reason)}`);
 }
 
+/** Calls no getter or proxy, which might have effects. */
+function membersOf(value: object): unknown[] {
+  return !types.isProxy(value) && Object.getPrototypeOf(value) === Object.prototype
+    ? Object.keys(value).slice(0, SEARCHED_MAX)
+      .map((key): unknown => Object.getOwnPropertyDescriptor(value, key)?.value)
+    : [];
+}
+
+/**
+ * Warns of pending promises in plain objects and iterators.  To wait could block a correct program,
+ * because `{ promise }` is also how JavaScript returns a promise that mustn't be awaited.
+ */
+function warnOfPending(awaited: ReadonlySet<object>): void {
+  const parts = new Set(awaited);
+  let searched = 0;
+  for (const part of parts) {
+    const isIterator = types.isMapIterator(part) || types.isSetIterator(part);
+    // inspect() neither consumes an iterator nor handles a rejection.
+    if ((isIterator || (types.isPromise(part) && !awaited.has(part))) &&
+        inspect(part, { depth: isIterator ? 2 : 0, maxStringLength: 0 }).includes("<pending>")) {
+      warnOnce(`work under a lock has returned a pending promise in an ${
+        isIterator ? "iterator" : "object"}, which continues without the lock; await it first`);
+    }
+    for (const inner of [membersOf(part), partsOf(part)]) {
+      for (const value of inner) {
+        if (++searched > SEARCHED_MAX) {
+          return;
+        } else if (typeof value === "object" && value !== null) {
+          parts.add(value);
+        }
+      }
+    }
+  }
+}
+
 /**
  * Waits for the promises that the work has returned, at any depth of arrays, sets, maps and
  * promises.  Refuses work that hasn't begun.
@@ -168,4 +204,5 @@ export async function finish(result: object): Promise<void> {
   if ([...parts].some(isLazy)) {
     throw invalid(UNFINISHED);
   }
+  warnOfPending(parts);
 }

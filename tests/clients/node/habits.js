@@ -83,6 +83,15 @@ module.exports = {
     const warned = once(process, "warning"); // An unhandled rejection would end the driver.
     await cell.withLock(name, () => [Promise.reject(new Error("mine"))]);
     yield* (await warned)[0].message.includes("mine") ? [] : ["a lost rejection"];
+    const warnings = [];
+    process.on("warning", ({ message }) => warnings.push(message));
+    const never = new Promise(() => {});
+    for (const [result, expected] of [
+      [{ done: Promise.resolve("<pending>"), get lazy() { throw new Error("read"); } }, 0],
+      [[{ steps: [never] }], 1], [new Map([[1, never]]).values(), 2]]) {
+      await cell.withLock(name, () => result);
+      yield* warnings.length === expected ? [] : [`${warnings.length} warnings, not ${expected}`];
+    }
     yield* accepted([
       () => cell.withLock(name, async function* () {}),
       () => cell.withLock(name, () => new Set([{ then: (resolve) => resolve() }])),
