@@ -407,22 +407,25 @@ static inline void connect_to_master(struct world *w)
 }
 
 /* Waits until the engine requests a connection again. */
-static inline void reconnect_to_master(struct world *w)
+static inline void await_link_request(struct world *w)
 {
     while (engine_request(w->engine)->link == 0) {
         advance(w, 10);
     }
+}
+
+static inline void reconnect_to_master(struct world *w)
+{
+    await_link_request(w);
     connect_to_master(w);
 }
 
-/* The same, but the cell has a new id. */
+/* Reconnects to the master of a cell with a different id, as after a wipe or a restore. */
 static inline void reconnect_to_new_cell(struct world *w)
 {
     const struct wire_text id = {.data = "0000000000000002", .size = 16};
     const struct wire_status status = {.serving = true, .epoch = 1, .cell_id = id, .digest = id};
-    while (engine_request(w->engine)->link == 0) {
-        advance(w, 10);
-    }
+    await_link_request(w);
     connect_link(w);
     const struct wire_request r = expect(w, OP_CELL_STATUS);
     reply(w, &r, (struct wire_reply){.status = &status});

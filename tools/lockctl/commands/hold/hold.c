@@ -77,15 +77,20 @@ static void close_session(struct hold *h, int exit_code, uint64_t timeout_ms)
     }
 }
 
-/* After the lease, the session ends even if the cell doesn't answer.  A wait that has ended during
- * an outage shouldn't exceed its timeout by that long. */
-void hold_release(struct hold *h, int exit_code)
+bool hold_lacks_master(const struct hold *h)
 {
     char trouble[512];
     lockd_client_trouble(h->ctl->client, trouble, sizeof trouble);
-    const bool has_failed = h->phase == HOLD_WAITING && trouble[0] != '\0';
+    return trouble[0] != '\0';
+}
+
+/* Waits for the cell for at most a lease, after which the session ends anyway.  If an outage has
+ * ended the wait for the lock, lockctl's time is already over, so it waits only briefly. */
+void hold_release(struct hold *h, int exit_code)
+{
+    const bool is_outage = h->phase == HOLD_WAITING && hold_lacks_master(h);
     close_session(h, exit_code,
-                  has_failed ? CLOSE_IN_OUTAGE_MS : min_of(h->ctl->timeout_ms, h->lease_ms));
+                  is_outage ? CLOSE_IN_OUTAGE_MS : min_of(h->ctl->timeout_ms, h->lease_ms));
 }
 
 /* Ends this process as if it had been killed: the supervisor stops the command, and the lock

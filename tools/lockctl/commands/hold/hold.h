@@ -129,6 +129,9 @@ enum exit_code hold_run(struct hold *h);
 /* Opens a session, in place of one that has ended. */
 enum lockd_rc hold_open_session(struct hold *h, int timeout_ms);
 
+/* Whether the client is failing to reach a master. */
+bool hold_lacks_master(const struct hold *h);
+
 /* Closes the session, which releases all that it holds or waits for.  lockctl then exits. */
 void hold_release(struct hold *h, int exit_code);
 

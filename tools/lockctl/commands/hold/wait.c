@@ -103,9 +103,7 @@ static void refuse_late(struct hold *h)
 /* The time is over, and the last request has ended without an answer. */
 static void give_up_unanswered(struct hold *h)
 {
-    char trouble[512];
-    lockd_client_trouble(h->ctl->client, trouble, sizeof trouble);
-    if (h->tried_again || trouble[0] == '\0') {
+    if (h->tried_again || !hold_lacks_master(h)) {
         refuse_late(h);
     } else {
         hold_not_acquired(h, (int)report_failure(h->ctl, awaited(h), LOCKD_E_UNAVAILABLE,
