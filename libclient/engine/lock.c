@@ -342,7 +342,7 @@ static void continue_without_lock(struct call *c, uint64_t now_ms, enum lockd_rc
 }
 
 /* Only the cell's reply shows whether the lock was busy, so the call exceeds its timeout for that
- * reply.  It awaits the end of a failover, but not that of an outage. */
+ * reply.  It waits through a failover, but gives up during an outage. */
 static void on_acquire_deadline(struct call *c, uint64_t now_ms)
 {
     if (!call_maybe_received(c)) {

@@ -11,7 +11,7 @@ struct engine;
 
 enum { SILENCE_MS = 300 }; /* Silence before a probe, and the timeout of the probe. */
 
-enum { SILENCE_OUTAGE_MS = 1500 }; /* A failover is over sooner. */
+enum { SILENCE_OUTAGE_MS = 1500 }; /* Longer than a failover takes. */
 
 uint64_t silence_timeout_ms(const struct engine *e, uint64_t now_ms);
 

@@ -90,7 +90,7 @@ void watches_close(struct engine *e);
 /* Times out the watches that were never set, except for those without a deadline. */
 void watches_give_up(struct engine *e, uint64_t now_ms);
 void watches_free(struct engine *e);
-/* Makes the watches owe a gap. */
+/* Makes the watches report a gap when they are set again. */
 void watches_cell_replaced(struct engine *e);
 void watches_notified(struct engine *e, uint64_t now_ms, const struct wire_notification *n);
 void watches_check(const struct engine *e);

@@ -7,7 +7,7 @@ declare global {
   }
 }
 
-/** Supports `await using`.  `Held` and `Watch` themselves don't, so that a fake of them needn't. */
+/** Adds `await using`.  `Held` and `Watch` lack it, so that mocks of them compile without it. */
 export type Usable<T> = T & { [Symbol.asyncDispose](): Promise<void> };
 
 /**

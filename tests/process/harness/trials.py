@@ -70,7 +70,7 @@ class Trial(contextlib.ExitStack):
             client.call("lock.acquire", session=key, request=1, **acquire)
 
     def await_claim(self, name: str, count: int = 1) -> None:
-        """Waits until the lock has so many holders and waiters."""
+        """Waits until the lock has at least `count` holders and waiters."""
         with self.cell.client() as client:
             wait_for(f"a claim to {name}", lambda: any(
                 each["name"].endswith(name) and len(each["claims"]) >= count

@@ -24,7 +24,7 @@ final class LockOptions {
   private final JsonObject newestMode = new JsonObject();
   private Thread changer; // The thread that has last changed the mode.
   private boolean isModeInUse; // A request that has the mode itself has asked for the lock.
-  private boolean isLent; // An old request has taken the mode.
+  private boolean isLent; // A request from before the change has used the new mode.
 
   LockOptions(UnusedRequests unused, String name) {
     this.unused = unused;
