@@ -3,18 +3,22 @@
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import functools
 import gc
 import inspect
-from typing import Any, Callable, Dict, List, Optional, Tuple, TypeVar
+import itertools
+import warnings
+from typing import Any, Callable, Dict, Iterator, List, Optional, Tuple, TypeVar
 
 from lockd.core import Deadline
 from lockd.request import Wanted
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-CONTAINERS = (list, tuple, set, frozenset, dict)
+_COLLECTIONS: Tuple[Any, ...] = (list, tuple, set, frozenset, collections.deque,
+                                 type({}.keys()), type({}.values()), type({}.items()))
 # The last two are what @contextmanager and @asynccontextmanager make of a generator.
 _LAZY = (map, filter, contextlib._GeneratorContextManager, contextlib._AsyncGeneratorContextManager)
 
@@ -50,16 +54,37 @@ def stop_if_unfinished(item: Any) -> bool:
     return inspect.isasyncgen(item) or isinstance(item, _LAZY)
 
 
-def _work_in(container: object) -> List[Any]:
-    """The futures and coroutines at any depth of built-in containers."""
-    parts, seen = [container], {id(container)}
+def _is_work(item: object) -> bool:
+    return is_future(item) or inspect.iscoroutine(item)
+
+
+def _is_pending(item: Any) -> bool:
+    if is_future(item):
+        return not item.done()
+    return inspect.iscoroutine(item) and item.cr_frame is not None
+
+
+def _contents_of(part: Any) -> List[List[Any]]:
+    """A collection's items, a dictionary's keys and its values, or a future's result.  Runs no
+    code of a subclass, and doesn't retrieve a future's exception."""
+    if issubclass(type(part), dict):
+        return [list(dict.keys(part)), list(dict.values(part))]
+    if issubclass(type(part), _COLLECTIONS):
+        return [list(kind.__iter__(part)) for kind in _COLLECTIONS if issubclass(type(part), kind)]
+    return [[getattr(part, "_result", None)]] if is_future(part) else []
+
+
+def _pending_in(result: object) -> Iterator[Tuple[object, bool]]:
+    """Yields pending work at any depth, and whether everything beside it is work too."""
+    parts, seen = [result], {id(result)}
     for part in parts:
-        if type(part) in CONTAINERS:
-            new = {id(each): each for each in gc.get_referents(part)
-                   if gc.is_tracked(each) and id(each) not in seen}
+        for items in _contents_of(part):
+            tracked = list(filter(gc.is_tracked, items))  # Numbers and strings aren't.
+            for pending in itertools.islice(filter(_is_pending, tracked), 1):
+                yield pending, all(map(_is_work, items))
+            new = {id(each): each for each in tracked if id(each) not in seen}
             seen.update(new)
             parts.extend(new.values())
-    return [part for part in parts if is_future(part) or inspect.iscoroutine(part)]
 
 
 class Function:
@@ -161,12 +186,16 @@ class Decorated(Function):
 
     def finished(self, result: Any) -> Any:
         """The function's result.  Raises TypeError if that is work that has yet to run."""
-        parts = _work_in(result) if type(result) in CONTAINERS else [result]
-        unfinished = [part for part in parts if stop_if_unfinished(part)]
-        if not unfinished:
-            return result
-        raise self._refusal(f"has returned a {type(unfinished[0]).__name__}",
-                            "finish the work in the function, or take the lock where the work runs")
+        found = [(result, True)] if stop_if_unfinished(result) else _pending_in(result)
+        for work, is_certain in found:
+            refusal = self._refusal(
+                f"has returned a {type(work).__name__}",
+                "finish the work in the function, or take the lock where the work runs")
+            if is_certain:
+                raise refusal
+            # Beside other data, it may be unrelated to the lock, like a task in a program's state.
+            warnings.warn(str(refusal), RuntimeWarning, stacklevel=3)
+        return result
 
     def _check_kind(self, function: Callable[..., Any], awaited: bool) -> None:
         if isinstance(function, (type, staticmethod, classmethod)) or not callable(function):

@@ -18,8 +18,9 @@ import itertools
 import types
 from typing import Any, Dict, Iterable, Iterator, List, Tuple
 
-from lockd.decorator import CONTAINERS, is_future, stop_if_unfinished
+from lockd.decorator import is_future, stop_if_unfinished
 
+_CONTAINERS = (list, tuple, set, frozenset, dict)
 _SAMPLES: Tuple[Iterable[object], ...] = (
     [], (), set(), {}, {}.values(), {}.items(), range(0), "", "\xff", b"", collections.deque(),
     collections.OrderedDict(), reversed([]), reversed({}), reversed({}.values()),
@@ -62,7 +63,7 @@ def computed(result: Any) -> Any:
             value.update({key: replace(item) for key, item in value.items()})
         elif type(value) is list:
             value[:] = map(replace, value)
-        elif type(value) in CONTAINERS:
+        elif type(value) in _CONTAINERS:
             return type(value)(map(replace, value))
         elif all(_is_listable(part) for part in parts if isinstance(part, Iterator)):
             items = replace(list(value))
@@ -92,7 +93,7 @@ def _parts_of(value: object) -> List[Any]:
     seen = {id(value)}
     for part in parts:
         inner: Iterable[object]
-        if type(part) in CONTAINERS or _is_adapter(part):
+        if type(part) in _CONTAINERS or _is_adapter(part):
             inner = gc.get_referents(part)
         elif _delivers(part):
             inner = part.gi_frame.f_locals.values()

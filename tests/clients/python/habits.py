@@ -3,6 +3,7 @@
 
 import _thread
 import asyncio
+import collections
 import concurrent.futures
 import contextlib
 import gc
@@ -46,6 +47,23 @@ def unfinished(cell, name):
             with contextlib.suppress(TypeError):
                 cell.lock(name)(work)()
                 yield what
+    running, finished = concurrent.futures.Future(), concurrent.futures.Future()
+    finished.set_result(running)
+    for result in (collections.defaultdict(list, a=[running]), collections.OrderedDict(a=running),
+                   collections.deque([running]), {1: running}.values(), {1: [running]}.items(),
+                   concurrent.futures.wait([running], timeout=0), [finished]):
+        with contextlib.suppress(TypeError):
+            cell.lock(name)(lambda: result)()
+            yield repr(result)
+    ended = asyncio.sleep(0)
+    ended.close()
+    for result, expected in (([ended], 0), ({"count": 1, "heartbeat": running}, 1)):
+        with warnings.catch_warnings(record=True, action="always") as warned:
+            cell.lock(name)(lambda: result)()
+        if len(warned) != expected:
+            yield f"{len(warned)} warnings for {result}"
+    if running.cancelled():
+        yield "an unrelated future was cancelled"
 
 
 def reused(cell, name):
