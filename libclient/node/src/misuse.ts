@@ -112,8 +112,7 @@ function isGenerator(value: object): boolean {
     /Generator(Function)?\]$/.test(Object.prototype.toString.call(value));
 }
 
-const UNFINISHED = "a generator, or a thenable in an array, would run after the lock's release; " +
-  "consume or await it within the work";
+const GENERATOR = "a generator would run after the lock's release; consume it within the work";
 
 /** Call before the wait for the lock. */
 export function checkWork(work: unknown): void {
@@ -121,19 +120,13 @@ export function checkWork(work: unknown): void {
     throw invalid("the work must be a function, and the options come after it");
   }
   if (isGenerator(work)) {
-    throw invalid(UNFINISHED);
+    throw invalid(GENERATOR);
   }
 }
 
-/** Whether it may start its work only when it is awaited, like a database's query builder. */
-function isLazy(part: unknown): boolean {
-  return typeof part === "object" && part !== null && !types.isPromise(part) &&
-    (isGenerator(part) || ("then" in part && typeof part.then === "function"));
-}
-
 function partsOf(value: object): Iterable<unknown> {
-  return Array.isArray(value) || types.isSet(value) ? value
-    : types.isMap(value) ? [...value.keys(), ...value.values()] : [];
+  return Array.isArray(value) ? Object.values(value) // This skips the holes of a sparse array.
+    : types.isSet(value) ? value : types.isMap(value) ? [...value.keys(), ...value.values()] : [];
 }
 
 /** The wait for a promise has handled its rejection, so Node no longer reports that. */
@@ -179,7 +172,7 @@ function warnOfPending(awaited: ReadonlySet<object>): void {
 
 /**
  * Waits for the promises that the work has returned, at any depth of arrays, sets, maps and
- * promises.  Refuses work that hasn't begun.
+ * promises.  Refuses generators, and warns of work for which it can't wait.
  */
 export async function finish(result: object): Promise<void> {
   const parts = new Set<object>();
@@ -201,8 +194,14 @@ export async function finish(result: object): Promise<void> {
     await Promise.all(pending);
   };
   await search(result);
-  if ([...parts].some(isLazy)) {
-    throw invalid(UNFINISHED);
+  if ([...parts].some(isGenerator)) {
+    throw invalid(GENERATOR);
+  }
+  // It may have settled already.  If it is a database's query, then() would run it a second time.
+  if ([...parts].some((part) => !types.isPromise(part) &&
+      "then" in part && typeof part.then === "function")) {
+    warnOnce("work under a lock has returned a thenable that isn't a native promise; " +
+      "unless the work has awaited it, it continues without the lock");
   }
   warnOfPending(parts);
 }

@@ -88,13 +88,15 @@ module.exports = {
     const never = new Promise(() => {});
     for (const [result, expected] of [
       [{ done: Promise.resolve("<pending>"), get lazy() { throw new Error("read"); } }, 0],
-      [[{ steps: [never] }], 1], [new Map([[1, never]]).values(), 2]]) {
+      [Object.assign([], { 250000000: "a sparse array" }), 0],
+      [[{ steps: [never] }], 1], [new Map([[1, never]]).values(), 2],
+      [new Set([{ then: () => warnings.push("the query has run") }]), 3]]) {
       await cell.withLock(name, () => result);
       yield* warnings.length === expected ? [] : [`${warnings.length} warnings, not ${expected}`];
     }
     yield* accepted([
       () => cell.withLock(name, async function* () {}),
-      () => cell.withLock(name, () => new Set([{ then: (resolve) => resolve() }])),
+      () => cell.withLock(name, () => new Set([(function* () {})()])),
       () => cell.withLock(name, () => (function* () {})()),
       () => cell.withLeadership(name, "", async () => (async function* () {})()),
     ]);
