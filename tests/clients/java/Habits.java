@@ -140,7 +140,8 @@ final class Habits {
       client.withLock(name, lock -> {
         later.execute(() -> step.complete(lock.isValid()));
         Thread.currentThread().interrupt();
-        return Map.of("step", List.of(CompletableFuture.completedFuture(Map.of(step, 1))));
+        return Map.of("step", List.of(CompletableFuture.completedFuture(Map.of(step, 1))))
+            .entrySet();
       });
       faults.add("the interrupt was swallowed");
     } catch (InterruptedException e) {
@@ -152,6 +153,7 @@ final class Habits {
 
   private void nested() throws Exception {
     CompletableFuture<Void> job = new CompletableFuture<>();
+    CompletableFuture<Void> innerJob = new CompletableFuture<>();
     try {
       client.withLock(name + "/outer", outer -> {
         try {
@@ -161,12 +163,14 @@ final class Habits {
         }
         expect(Thread.interrupted(), "the interrupt was swallowed");
         var minimal = new CompletableFuture<>().minimalCompletionStage();
-        return List.of(minimal, job, minimal.thenApply(value -> value));
+        return List.of(minimal, job, CompletableFuture.completedFuture(innerJob),
+            minimal.thenApply(value -> value));
       });
       faults.add("the outer loss wasn't reported");
     } catch (LockdException e) {
       expect(e.is("lock_lost") && !Thread.interrupted(), "the interrupt outlasts the lock");
       expect(job.isCancelled(), "the returned future still runs");
+      expect(innerJob.isCancelled(), "the future in a finished future still runs");
     }
   }
 

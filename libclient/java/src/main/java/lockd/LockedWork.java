@@ -59,12 +59,19 @@ final class LockedWork {
       } else if (part instanceof Map<?, ?> map && seen.add(part)) {
         found.addAll(map.keySet());
         found.addAll(map.values());
+      } else if (part instanceof Map.Entry<?, ?> entry && seen.add(part)) {
+        Collections.addAll(found, entry.getKey(), entry.getValue());
       } else if (part instanceof Object[] array && seen.add(part)) {
         Collections.addAll(found, array);
       } else if (part instanceof Optional<?> optional) {
         optional.ifPresent(found::add);
       }
     }
+  }
+
+  private static boolean isDone(Object part) {
+    return part instanceof CompletionStage<?> stage ? stage.toCompletableFuture().isDone()
+        : part instanceof Future<?> future && future.isDone();
   }
 
   private static boolean isLazy(Object part) {
@@ -80,9 +87,12 @@ final class LockedWork {
     List<Object> parts = new ArrayList<>();
     search(result, seen, parts);
     InterruptedException interrupt = null;
-    for (int done = 0; done < parts.size() && lock.isValid();) {
+    for (int done = 0; done < parts.size();) {
       try {
-        search(await(parts.get(done)), seen, parts);
+        // After a loss, a finished future may still contain others that must be cancelled.
+        if (lock.isValid() || isDone(parts.get(done))) {
+          search(await(parts.get(done)), seen, parts);
+        }
         done++;
       } catch (InterruptedException e) {
         interrupt = e;
