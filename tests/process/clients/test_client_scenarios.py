@@ -168,15 +168,21 @@ scenario("a silent cell differs from a busy lock, and calls return by their time
     lambda t: outage(t, t.uplink.cut))
 
 
-@scenario("an outage that begins during a wait isn't reported as a busy lock")
-def _(t):
+def outage_during_wait(t, begin, wait_ms):
     ask = t.connect()
     t.rival()
     t.together()
-    wait = t.lock(ask, wait_ms=8000)
+    wait = t.lock(ask, wait_ms=wait_ms)
     t.await_claim(f"{t.name}-lock", count=2)
-    t.uplink.refuse()
+    begin()
     assert code_of(wait) in ("unavailable", "unknown_outcome")
+
+
+scenario("an outage that begins during a wait isn't reported as a busy lock")(
+    lambda t: outage_during_wait(t, t.uplink.refuse, 8000))
+# With TLS, the C library is patient with a silent replica in a connection's first 5 s.
+scenario("a cell that falls silent during a short wait isn't reported as a busy lock")(
+    lambda t: outage_during_wait(t, t.uplink.cut, 3500))
 
 
 @scenario("a reply that has arrived during a pause isn't reported as a timeout")

@@ -81,7 +81,7 @@ bool hold_lacks_master(const struct hold *h)
 {
     char trouble[512];
     lockd_client_trouble(h->ctl->client, trouble, sizeof trouble);
-    return trouble[0] != '\0';
+    return h->unanswered || trouble[0] != '\0';
 }
 
 /* Waits for the cell for at most a lease, after which the session ends anyway.  If an outage has

@@ -94,6 +94,7 @@ struct hold {
     bool limit_misplaced, explains;
     uint64_t waiting_ms; /* When the wait began. */
     bool granted;        /* But too little of the lease is left to rely on it. */
+    bool unanswered;     /* The cell never answered the last request. */
     bool interrupted;    /* The wait has lost a session, or its place in the queue. */
     uint64_t resume_ms;  /* When to request it again; UINT64_MAX: a call is under way. */
 };
@@ -129,7 +130,7 @@ enum exit_code hold_run(struct hold *h);
 /* Opens a session, in place of one that has ended. */
 enum lockd_rc hold_open_session(struct hold *h, int timeout_ms);
 
-/* Whether the client is failing to reach a master. */
+/* Whether the last request got no answer, or the client is failing to reach a master. */
 bool hold_lacks_master(const struct hold *h);
 
 /* Closes the session, which releases all that it holds or waits for.  lockctl then exits. */

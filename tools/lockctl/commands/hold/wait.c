@@ -186,6 +186,7 @@ void hold_on_lock(void *context, const struct lockd_answer *answer)
     if (h->phase != HOLD_WAITING) {
         return;
     }
+    h->unanswered = answer->rc == LOCKD_E_UNKNOWN;
     switch ((int)answer->rc) {
     case LOCKD_OK:
         h->granted = true;
