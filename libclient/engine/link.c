@@ -357,14 +357,19 @@ static bool is_stale(struct link *l, uint64_t now_ms, const struct wire_status *
     return now_ms < l->stale_until_ms;
 }
 
+static bool is_new_cell_id(const struct link *l, struct wire_text id)
+{
+    return id.size == sizeof l->cell_id && l->cell_id[0] != 0 &&
+           memcmp(id.data, l->cell_id, id.size) != 0;
+}
+
 static void note_cell_id(struct engine *e, struct wire_text id)
 {
-    struct link *l = &e->link;
-    if (id.size == sizeof l->cell_id) {
-        if (l->cell_id[0] != 0 && memcmp(id.data, l->cell_id, id.size) != 0) {
-            engine_cell_replaced(e);
-        }
-        memcpy(l->cell_id, id.data, id.size);
+    if (is_new_cell_id(&e->link, id)) {
+        engine_cell_replaced(e);
+    }
+    if (id.size == sizeof e->link.cell_id) {
+        memcpy(e->link.cell_id, id.data, id.size);
     }
 }
 
@@ -493,7 +498,11 @@ static bool may_probe_again(struct engine *e, uint64_t now_ms)
 
 static void not_serving(struct engine *e, uint64_t now_ms, const struct wire_status *status)
 {
-    e->link.answers_reads = !wire_is_forming(status);
+    /* After a wipe, the replica would never reach the client's revision.  Finding the master
+     * resets that. */
+    const bool may_be_wiped =
+        is_new_cell_id(&e->link, status->cell_id) && status->revision < e->newest_revision;
+    e->link.answers_reads = !wire_is_forming(status) && !may_be_wiped;
     if (e->link.answers_reads && !needs_master(e) &&
         e->link.forwarding.request != FORWARDING_GRANTED) {
         if (e->link.cell_id[0] == 0) { /* Only a master can show that the cell was replaced. */

@@ -151,6 +151,34 @@ static void test_without_a_master(void **state)
     world_free(w);
 }
 
+/* A follower of a cell with a new id is behind the client.  Only the master can show whether the
+ * cell was wiped, or the follower is left over from an earlier cell. */
+static void test_follower_of_a_new_cell(void **state)
+{
+    (void)state;
+    struct world *w = world_new("10.0.0.1");
+    struct outcome o;
+    begin_level(w, WIRE_SEQUENTIAL, 5000, &o);
+    connect_to_replica(w, NULL);
+    struct wire_request r = expect(w, OP_NODE_GET);
+    reply_at(w, &r, 11);
+    lose_link(w);
+    begin_level(w, WIRE_SEQUENTIAL, 5000, &o);
+    await_link_request(w);
+    connect_link(w);
+    r = expect(w, OP_CELL_STATUS);
+    const struct wire_text id = {.data = "0000000000000002", .size = 16};
+    const struct wire_status status = {
+        .cell_id = id, .digest = id, .master = 2, .master_address = {"10.0.0.9:7400", 13}};
+    reply(w, &r, (struct wire_reply){.status = &status});
+    expect_nothing(w);
+    assert_string_equal(engine_request(w->engine)->address, "10.0.0.9:7400");
+    reconnect_to_new_cell(w);
+    r = expect(w, OP_NODE_GET);
+    assert_int_equal(r.min_revision, 0);
+    world_free(w);
+}
+
 static void test_cell_is_forming(void **state)
 {
     (void)state;
@@ -493,6 +521,7 @@ int main(void)
         cmocka_unit_test(test_master_needed_during_probe),
         cmocka_unit_test(test_moves_to_the_master),
         cmocka_unit_test(test_without_a_master),
+        cmocka_unit_test(test_follower_of_a_new_cell),
         cmocka_unit_test(test_cell_is_forming),
         cmocka_unit_test(test_read_refused),
         cmocka_unit_test(test_never_goes_backwards),
