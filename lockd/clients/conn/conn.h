@@ -64,7 +64,7 @@
 enum {
     CONN_READ_SIZE = 256 * 1024, /* Bytes that one read() may return. */
     CONN_TURN_MS = 10,           /* Time for reading clients in one turn. */
-    CONN_SENDS_TURN = 2048,      /* Connections to which one turn sends. */
+    CONN_SENDS_TURN = 512,       /* Connections to which one turn sends. */
     CONN_CLOSES_TURN = 256,      /* Sockets that it closes. */
     /* A connection with at most this many bytes to read may be read for twice CONN_TURN_MS. */
     CONN_SMALL_INPUT = 4096,
