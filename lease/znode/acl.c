@@ -145,6 +145,8 @@ struct entry_set {
     uint8_t places[2 * ZNODE_ACL_ENTRIES_MAX]; /* 1 + an index into `entries`; 0: free. */
 };
 
+static_assert(ZNODE_ACL_ENTRIES_MAX <= UINT8_MAX, "a place holds 1 + an index");
+
 /* False: the set has the entry already. */
 static bool add_entry(struct entry_set *set, struct entry entry)
 {

@@ -14,11 +14,11 @@
  */
 #include "lockd/clients/internal.h"
 
+#include "lockd/core/budgets.h"
 #include "lockd/os/clock.h"
 #include "lockd/os/memory.h"
 #include "lockd/os/trace.h"
 #include "paxos/base/hash.h"
-#include "paxos/base/min_max.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -285,8 +285,7 @@ void clients_set_full(struct clients *all, bool is_full)
 
 void clients_fit_buffers(struct clients *all, uint64_t free_bytes)
 {
-    enum { LEAST = 4 * 1024 * 1024 };
-    const uint64_t bytes = min_of(all->config->buffered_max, max_of(free_bytes / 2, LEAST));
+    const uint64_t bytes = budget_fit(all->config->buffered_max, free_bytes / 2);
     for (uint32_t i = 0; i < all->workers_count; i++) {
         conns_set_buffered_max(all->workers[i].conns, bytes / all->workers_count);
     }

@@ -9,6 +9,7 @@
 #define LOCKD_CORE_BUDGETS_H
 
 #include "lockd/core/service.h"
+#include "paxos/base/min_max.h"
 #include "paxos/base/shares.h"
 
 enum { BUDGETS_MAX = 16 }; /* Rows of a report. */
@@ -17,6 +18,12 @@ struct budget_report {
     struct wire_budget rows[BUDGETS_MAX];
     uint32_t count;
 };
+
+/* Lowers a limit for buffers to the memory that is available for them, but not below 4 MiB. */
+static inline uint64_t budget_fit(uint64_t limit, uint64_t available)
+{
+    return min_of(limit, max_of(available, UINT64_C(4) << 20));
+}
 
 /* Appends a row for a budget and one of its users, or none for NULL.  The row borrows the user's
  * name until the shares change. */
@@ -32,6 +39,7 @@ struct memory_use {
     uint64_t bytes;
     struct bytes largest; /* A principal, or ZNODE_PRINCIPAL.  Borrowed until the next turn. */
     uint64_t largest_bytes;
+    uint64_t negligible_bytes; /* A user with less is never the cause of a shortage. */
 };
 
 struct memory_use service_memory_use(const struct service *s);

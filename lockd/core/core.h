@@ -74,7 +74,7 @@ struct service {
     unsigned shortages;      /* This replica's shortages: bits of enum paxos_shortage. */
     unsigned cell_shortages; /* The shortages that limit the whole cell. */
     uint64_t free_memory, free_disk; /* See service_set_free(); 0 until it is called. */
-    uint64_t innocent;               /* A user with less memory isn't the cause of a shortage. */
+    uint64_t negligible;             /* See struct memory_use. */
     bool was_master;         /* It has lost a mastership since it started. */
     bool closing;            /* A clean shutdown has begun. */
     bool final_set;          /* In a shutdown: the last checkpoint was taken, or none was needed. */

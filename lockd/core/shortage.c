@@ -68,7 +68,8 @@ struct memory_use service_memory_use(const struct service *s)
                                        watcher != NULL ? share_name(watcher) : ZNODE_PRINCIPAL,
                                        caches_largest_user(s), ZNODE_PRINCIPAL};
     struct memory_use use = {
-        .bytes = lease_users_bytes(s->state) + service_local_bytes(s) + s->connections.bytes};
+        .bytes = lease_users_bytes(s->state) + service_local_bytes(s) + s->connections.bytes,
+        .negligible_bytes = s->negligible};
     for (size_t i = 0; i < sizeof candidates / sizeof *candidates; i++) {
         const uint64_t bytes =
             lease_user_of(s->state, candidates[i]).bytes + local_bytes(s, candidates[i]);
@@ -92,7 +93,7 @@ bool shortage_is_caused_by(const struct service *s, uint64_t bytes)
 
 void service_set_reserve(struct service *s, uint64_t bytes)
 {
-    s->innocent = min_of(bytes / 16, SMALL_USER_MAX);
+    s->negligible = min_of(bytes / 16, SMALL_USER_MAX);
 }
 
 bool service_set_connections(struct service *s, struct bytes principal, uint64_t bytes)
@@ -160,9 +161,10 @@ static struct verdict judge(const struct service *s, struct bytes principal, boo
     const bool is_alone = user.bytes == all.bytes;
     const uint64_t share = is_alone ? large : small;
     const uint64_t sessions_max = max_of(is_exhausted(s) ? 0 : share, SMALL_SESSIONS_MAX);
+    const uint64_t large_min = max_of(is_critical ? small : large, s->negligible);
     struct verdict v = {.shortages = s->cell_shortages & DISK,
                         .is_alone = is_alone,
-                        .is_large = user.bytes >= max_of(is_critical ? small : large, s->innocent),
+                        .is_large = user.bytes >= large_min,
                         .has_large_sessions = is_critical && user.session_bytes >= sessions_max};
     const bool has_no_share =
         is_exhausted(s) || is_alone || bytes_equal(principal, ZNODE_PRINCIPAL);

@@ -37,7 +37,7 @@ static void add_memory(const struct loop *l, struct budget_report *report)
     const uint64_t used = use.bytes, reserve = headroom_reserve(l->headroom.limit);
     const uint64_t left = l->headroom.free > reserve ? l->headroom.free - reserve : 0;
     /* If something else has taken the memory, the largest user is a bystander. */
-    if (used == 0 || l->headroom.limit == 0 || used + left < reserve / 16) {
+    if (used == 0 || l->headroom.limit == 0 || used + left < use.negligible_bytes) {
         return;
     }
     struct wire_budget *row =

@@ -10,7 +10,6 @@
 #include "lockd/core/shortage.h"
 #include "lockd/core/znode/internal.h"
 
-#include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
 /* The share is named by the address of `c`, which exists as long as its watches do. */
@@ -117,15 +116,14 @@ void zookeeper_report(const struct service *s, struct budget_report *report)
 
 #define ZK_BUFFERS_FULL "the buffers of all ZooKeeper clients are full (queue_max_bytes)"
 
-uint64_t zk_budget_fitted(const struct service *s, uint64_t limit, uint32_t parts)
+uint64_t zk_budget_fitted(const struct service *s, uint64_t limit, uint32_t divisor)
 {
-    enum { LEAST = 4 * 1024 * 1024 };
-    return s->free_memory == 0 ? limit : min_of(limit, max_of(s->free_memory / parts, LEAST));
+    return s->free_memory == 0 ? limit : budget_fit(limit, s->free_memory / divisor);
 }
 
 uint64_t zk_budget_buffers(const struct service *s)
 {
-    return zk_budget_fitted(s, s->config.queue_bytes_max, /* parts= */ 4);
+    return zk_budget_fitted(s, s->config.queue_bytes_max, /* divisor= */ 4);
 }
 
 void zk_budget_overdraw(struct service *s, struct zk_connection *c)

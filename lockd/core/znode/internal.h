@@ -318,8 +318,8 @@ void zk_budget_remove_watch(struct service *s, struct zk_connection *c, bool end
                             size_t bytes);
 void zk_budget_charge(struct service *s, struct zk_connection *c, size_t bytes);
 
-/* The limit, or one of so many parts of the replica's free memory if that is less. */
-uint64_t zk_budget_fitted(const struct service *s, uint64_t limit, uint32_t parts);
+/* Lowers `limit` to the replica's free memory divided by `divisor`; see budget_fit(). */
+uint64_t zk_budget_fitted(const struct service *s, uint64_t limit, uint32_t divisor);
 uint64_t zk_budget_buffers(const struct service *s); /* The limit for `buffered`. */
 
 /* Call it when the connection needs more than the buffers have left.  It may usually continue, and

@@ -100,7 +100,7 @@ static void begin_reading(struct service *s, const struct zk_connection *c,
     struct zk_reading *reading = module_new(s, sizeof *reading);
     reading->client = c->client;
     reading->zxid = znode_counts(s->state).zxid;
-    reading->size_max = ZK_LENGTH_SIZE + zk_budget_fitted(s, ZOOKEEPER_REPLY_MAX, /* parts= */ 3);
+    reading->size_max = ZK_LENGTH_SIZE + zk_budget_fitted(s, ZOOKEEPER_REPLY_MAX, /* divisor= */ 3);
     reading->cursor.size_max = PIECE_BYTES;
     if (s->config.zookeeper_replies && q->type == ZK_MULTI_READ) {
         const size_t room = ZK_REPLY_HEAD + OUTLINE_FACTOR * (size_t)c->waiting->size;
