@@ -14,7 +14,6 @@
  */
 #include "lockd/clients/internal.h"
 
-#include "lockd/core/budgets.h"
 #include "lockd/os/clock.h"
 #include "lockd/os/memory.h"
 #include "lockd/os/trace.h"

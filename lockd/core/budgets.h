@@ -9,7 +9,6 @@
 #define LOCKD_CORE_BUDGETS_H
 
 #include "lockd/core/service.h"
-#include "paxos/base/min_max.h"
 #include "paxos/base/shares.h"
 
 enum { BUDGETS_MAX = 16 }; /* Rows of a report. */
@@ -18,12 +17,6 @@ struct budget_report {
     struct wire_budget rows[BUDGETS_MAX];
     uint32_t count;
 };
-
-/* Lowers a limit for buffers to the memory that is available for them, but not below 4 MiB. */
-static inline uint64_t budget_fit(uint64_t limit, uint64_t available)
-{
-    return min_of(limit, max_of(available, UINT64_C(4) << 20));
-}
 
 /* Appends a row for a budget and one of its users, or none for NULL.  The row borrows the user's
  * name until the shares change. */

@@ -15,6 +15,7 @@
 #include "paxos/base/bytes.h"
 #include "paxos/base/hash_table.h"
 #include "paxos/base/heap.h"
+#include "paxos/base/min_max.h"
 
 enum {
     SHARE_NAME_MAX = 64,        /* Longer names are truncated. */
@@ -94,5 +95,11 @@ struct share_request {
  * have SHARES_RESERVE times what is left of it, so the largest is refused first, and none can empty
  * it.  Small parts of a large user get half of the reserve in the same way. */
 bool shares_admit(const struct share_request *request);
+
+/* Lowers a limit for buffers to the memory that is available for them, but not below 4 MiB. */
+static inline uint64_t budget_fit(uint64_t limit, uint64_t available)
+{
+    return min_of(limit, max_of(available, UINT64_C(4) << 20));
+}
 
 #endif
