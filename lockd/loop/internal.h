@@ -71,7 +71,6 @@ struct loop_words {
         char letters[4];
         char address[ADDRESS_MAX];
     } ring[LOOP_WORDS_MAX];
-    uint64_t next_ms; /* No word is answered before this time. */
 };
 
 struct loop {

@@ -12,8 +12,7 @@
 
 enum {
     LISTING_BYTES_MAX = 8 * 1024 * 1024,
-    LISTING_ENTRIES_MAX = 200000, /* Watches, or sessions and znodes, that a turn has time for. */
-    BY_PATH_ENTRIES_MAX = 100000, /* Watches take longer to list by path. */
+    LISTING_ENTRIES_MAX = 50000, /* Watches, or sessions and znodes, that a turn has time for. */
     PIECE_BYTES = 16 * 1024,
 };
 
@@ -26,21 +25,15 @@ struct listing {
     struct bytes path; /* The same. */
 };
 
-static uint32_t entries_max(const struct listing *listing)
-{
-    return listing->by_path ? BY_PATH_ENTRIES_MAX : LISTING_ENTRIES_MAX;
-}
-
 static bool is_full(const struct listing *listing)
 {
-    return listing->call->out->size >= LISTING_BYTES_MAX ||
-           listing->entries >= entries_max(listing);
+    return listing->call->out->size >= LISTING_BYTES_MAX || listing->entries >= LISTING_ENTRIES_MAX;
 }
 
 static void end_listing(const struct listing *listing)
 {
-    if (listing->entries >= entries_max(listing)) {
-        word_print(listing->call, "The listing is cut at %" PRIu32 " entries.\n", listing->entries);
+    if (listing->entries >= LISTING_ENTRIES_MAX) {
+        word_print(listing->call, "The listing is cut at %d entries.\n", LISTING_ENTRIES_MAX);
     } else if (is_full(listing)) {
         word_print(listing->call, "The listing is cut at %d bytes.\n", LISTING_BYTES_MAX);
     }

@@ -42,15 +42,11 @@ static void take_word(struct loop *l, uint64_t client, const struct conn_packet 
     }
 }
 
-/* A long listing is followed by an equally long pause, in which the master can renew its lease. */
 static void answer_waiting_words(struct loop *l)
 {
     struct loop_words *words = &l->words;
-    if (words->count == 0 || clock_boottime_ms() < words->next_ms) {
-        return;
-    }
-    const uint64_t begun_ms = clock_boottime_ms();
-    while (words->count > 0 && clock_boottime_ms() < begun_ms + LOOP_TURN_MS) {
+    const uint64_t until_ms = words->count == 0 ? 0 : clock_boottime_ms() + LOOP_TURN_MS;
+    while (words->count > 0 && clock_boottime_ms() < until_ms) {
         const struct loop_word *word = &words->ring[words->first];
         struct conn_peer peer = {.subject = ""};
         memcpy(peer.address, word->address, sizeof peer.address);
@@ -61,8 +57,6 @@ static void answer_waiting_words(struct loop *l)
         words->first = (words->first + 1) % LOOP_WORDS_MAX;
         words->count--;
     }
-    const uint64_t ended_ms = clock_boottime_ms();
-    words->next_ms = ended_ms + (ended_ms - begun_ms);
 }
 
 /* ----------------------------------------------------------------- packets */

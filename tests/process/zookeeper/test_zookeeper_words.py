@@ -72,27 +72,23 @@ def _():
             assert len(listing) < 9000000 and listing.endswith("is cut at 8388608 bytes.\n\n")
 
 
-@case("listings of very many entries are cut, also if many clients request them together",
-      seconds=240)
+@case("listings of very many entries are cut, also if many clients request them together")
 def _():
     with Cell(1, zookeeper={"all_words": True}, **FIRM) as cell, connect(cell.start()) as client:
         address = cell.master().zookeeper
-        paths = [f"/{number}" for number in range(210000)]
+        paths = [f"/{number}" for number in range(60000)]
         for first in range(0, len(paths), 10000):
             batch = paths[first:first + 10000]
             client.ok(zk.multi(*(zk.create(path, kind=zk.EPHEMERAL) for path in batch)))
             client.ok(zk.set_watches(1 << 60, data=batch))
-            if first == 80000:
-                for letters in "wchc", "wchp", "dump":
-                    assert set(paths[:90000]) <= set(zk.word(address, letters).split()), letters
         connections = [zk.Connection(address) for _ in range(12)]
         for connection, letters in zip(connections, [b"wchc", b"wchp", b"dump"] * 4):
             connection.write(letters)
-        for connection, most in zip(connections, [200000, 100000, 200000] * 4):
+        for connection in connections:
             with connection:
                 listing = connection.rest().decode()
-            assert most - 10 < listing.count("/") <= most, listing.count("/")
-            assert listing.rstrip().endswith(f"is cut at {most} entries."), listing[-100:]
+            assert 49990 < listing.count("/") <= 50000, listing.count("/")
+            assert listing.rstrip().endswith("is cut at 50000 entries."), listing[-100:]
 
 
 @case("srst and crst reset their counts, and stmk sets the mask that gtmk shows")
