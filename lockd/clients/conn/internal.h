@@ -117,7 +117,8 @@ struct conn {
     bool overdue;       /* It is read although its window is full... */
     bool deep;          /* ...and although many large replies are expected. */
     bool zookeeper;     /* It carries ZooKeeper's packets, which `tags` only counts. */
-    uint32_t packets;   /* How many of them it has taken. */
+    bool has_word;      /* It began with a four-letter word instead. */
+    uint32_t packets;   /* How many packets it has taken. */
     bool used_session;  /* Has carried a session's requests or watches. */
     bool stranger;      /* Has no principal yet, so it stays in conns.without_request. */
     bool lacks_place;   /* It, or its link, has only a spare place... */

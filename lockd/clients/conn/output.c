@@ -205,12 +205,15 @@ static void return_buffer(struct conn *c)
 }
 
 /* Called when all output is sent. */
-static void on_output_empty(struct conn *c)
+static void on_output_empty(struct conn *c, uint64_t now_ms)
 {
     assert(c->pieces_first == c->pieces_count);
     c->out.size = c->out_sent = 0;
     c->pieces_first = c->pieces_count = 0;
     return_buffer(c);
+    if (c->has_word && c->state == CONN_OPEN && c->tags.count == 0) {
+        conn_linger(c, now_ms);
+    }
     if (conn_is_link(c)) {
         conn_link_drained(c);
     } else if (c->state == CONN_ENDING && c->tags.count == 0 && !conn_has_partner(c)) {
@@ -272,7 +275,7 @@ static void on_sent(struct conn *c, ssize_t sent, uint64_t now_ms)
     update_slow(c, /* after_send= */ true);
     if (conn_unsent(c) == 0) {
         ev_io_stop(c->all->loop, &c->writer);
-        on_output_empty(c);
+        on_output_empty(c, now_ms);
     } else {
         compact_output(c);
         ev_io_start(c->all->loop, &c->writer);

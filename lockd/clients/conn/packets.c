@@ -87,6 +87,7 @@ size_t conn_handle_packets(struct conn *c, uint64_t now_ms, const char *data, si
                 return 0;
             }
             c->use = CONN_WAITS;
+            c->has_word = true;
             pass_on(c, now_ms, CONN_WORD, bytes_of(data, word_size(data)));
             return size;
         }
@@ -124,9 +125,15 @@ void conns_send_packets(struct conns *all, uint64_t client, const struct conn_ou
         c->tags.command_bytes -= output->answered_bytes;
     }
     conn_add_output(c, output->bytes, output->continues);
-    if (output->closed != NULL && c->state != CONN_DEAD) {
-        trace_event(TRACE_DEBUG, "client.closing", trace_number("client", client),
-                    trace_text("reason", output->closed));
+    if (output->closed == NULL || c->state == CONN_DEAD) {
+        return;
+    }
+    trace_event(TRACE_DEBUG, "client.closing", trace_number("client", client),
+                trace_text("reason", output->closed));
+    if (c->has_word) { /* A listing may take long to read, so it lingers only once that is sent. */
+        c->tags = (struct tag_list){.count = 0};
+        conn_mark_dirty(c);
+    } else {
         conn_end_packets(c, clock_boottime_ms());
     }
 }
