@@ -22,7 +22,7 @@ service_sources = files(
   'core/watch/watches.c',
   'core/znode/changes.c', 'core/znode/connection.c', 'core/znode/events.c', 'core/znode/limits.c',
   'core/znode/reads.c', 'core/znode/serve.c', 'core/znode/session.c', 'core/znode/turn.c',
-  'core/znode/watches.c',
+  'core/znode/listing.c', 'core/znode/watches.c',
 )
 service_lib = static_library('service', service_sources,
   include_directories: root, link_with: [lease_lib, paxos_lib])

@@ -223,8 +223,9 @@ bool znode_may_end(const struct znode *node);
 void znode_index(struct znodes *z, struct znode *node);
 void znode_unindex(struct znodes *z, struct znode *node);
 
-/* The oldest ephemeral znode of the session, and the one after `node`; NULL: there is none. */
-struct znode *znode_first_ephemeral(const struct znodes *z, uint64_t session);
+/* The session's oldest ephemeral znode whose number is at least `from`, and the one after `node`;
+ * NULL: there is none. */
+struct znode *znode_first_ephemeral(const struct znodes *z, uint64_t session, uint64_t from);
 struct znode *znode_next_ephemeral(const struct znode *node);
 
 /* ------------------------------------------------------------------- acl.c */

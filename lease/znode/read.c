@@ -36,6 +36,21 @@ int64_t znode_due_ms(const struct lease_state *l)
     return node == NULL ? INT64_MAX : (int64_t)znode_lifetime(node)->key;
 }
 
+struct bytes znode_list_ephemeral(const struct lease_state *l, struct znode_listing *listing,
+                                  uint8_t space[ZNODE_PATH_MAX])
+{
+    const struct znode *node =
+        l->znodes == NULL ? NULL
+                          : znode_first_ephemeral(l->znodes, listing->session, listing->from);
+    if (node == NULL || node->czxid > listing->zxid) {
+        return bytes_of(space, 0);
+    }
+    const size_t size = znode_path_size(node);
+    znode_write_path(node, space, size);
+    listing->from = node->record.key.id + 1;
+    return bytes_of(space, size);
+}
+
 bool znode_stat(const struct lease_state *l, struct bytes path, struct zk_stat *ret_stat)
 {
     const struct znode *node = znode_find(l->znodes, path);
@@ -119,7 +134,7 @@ static void write_ephemerals(const struct znodes *z, uint64_t session, struct by
     const size_t count_at = w->size;
     if (!cursor->is_unfinished) {
         write_u32(w, 0);
-        cursor->next = z == NULL ? NULL : znode_first_ephemeral(z, session);
+        cursor->next = z == NULL ? NULL : znode_first_ephemeral(z, session, /* from= */ 0);
     }
     for (; cursor->next != NULL && may_continue(cursor, w);
          cursor->next = znode_next_ephemeral(cursor->next)) {

@@ -298,9 +298,9 @@ static struct znode *if_owned(struct tree_link *link, uint64_t session)
     return node != NULL && znode_lifetime(node)->term == session ? node : NULL;
 }
 
-struct znode *znode_first_ephemeral(const struct znodes *z, uint64_t session)
+struct znode *znode_first_ephemeral(const struct znodes *z, uint64_t session, uint64_t from)
 {
-    const struct index_key key = {.key = session};
+    const struct index_key key = {.key = session, .number = from};
     return if_owned(tree_find_nearest(&z->ephemerals, &key, compare_lifetime, /* after= */ true),
                     session);
 }

@@ -426,7 +426,7 @@ void znodes_on_session_opened(struct lease_state *l)
 
 bool znodes_clear_session(struct lease_state *l, uint64_t session)
 {
-    struct znode *node = znode_first_ephemeral(l->znodes, session);
+    struct znode *node = znode_first_ephemeral(l->znodes, session, /* from= */ 0);
     for (; node != NULL && has_steps(l); node = znode_next_ephemeral(node)) {
         l->entry_steps += 1 + update_weight(node) / (UPDATE_WEIGHT_MAX / LEASE_STEPS);
         update_delete(l, node);

@@ -79,6 +79,17 @@ struct znode_counts znode_counts(const struct lease_state *l);
 /* The wall clock from which on a ZNODE_SWEEP deletes something; INT64_MAX: never. */
 int64_t znode_due_ms(const struct lease_state *l);
 
+/* Where a listing of a session's ephemeral znodes continues, however the tree changes. */
+struct znode_listing {
+    uint64_t session;
+    int64_t zxid;  /* Znodes that were created later are left out. */
+    uint64_t from; /* Begin with 0. */
+};
+
+/* Returns the next path, which it writes to `space`.  Empty: there is none.  O(log n). */
+struct bytes znode_list_ephemeral(const struct lease_state *l, struct znode_listing *listing,
+                                  uint8_t space[ZNODE_PATH_MAX]);
+
 /* False: there is no such znode. */
 bool znode_stat(const struct lease_state *l, struct bytes path, struct zk_stat *ret_stat);
 

@@ -23,6 +23,7 @@
 
 #include <ev.h>
 
+#include "lease/znode/znode.h"
 #include "libclient/shared/clock/pauses.h"
 #include "lockd/audit/audit.h"
 #include "lockd/cells/routes.h"
@@ -68,9 +69,17 @@ struct loop_words {
     uint32_t first, count;
     struct loop_word {
         uint64_t client;
+        bool is_gone; /* Its connection has ended. */
         char letters[4];
         char address[ADDRESS_MAX];
     } ring[LOOP_WORDS_MAX];
+
+    /* The answer to the first word, if it is written in pieces.  All zero before the first one. */
+    struct loop_answer {
+        bool is_unfinished;
+        size_t sent;                     /* Bytes of the earlier pieces. */
+        struct znode_listing ephemerals; /* Of `dump`. */
+    } answer;
 };
 
 struct loop {
@@ -142,7 +151,7 @@ struct loop {
 
     struct recent zookeeper_refusals; /* Those that were logged. */
     uint64_t zookeeper_trace_mask;
-    struct loop_words words;
+    struct loop_words words, listings; /* Monitoring doesn't wait for long listings. */
 
     struct paxos_note note; /* The last one logged. */
     uint64_t note_ms;       /* When `note` was logged. */
@@ -166,6 +175,7 @@ void loop_reply(struct loop *l, uint64_t client, uint64_t tag, struct wire_reply
 void loop_on_packet(void *context, uint64_t now_ms, uint64_t client,
                     const struct conn_packet *packet);
 void loop_send_packets(struct loop *l, uint64_t now_ms, const struct zookeeper_output *out);
+void loop_forget_words(struct loop *l, uint64_t client); /* Its connection has ended. */
 
 /* Call loop_poll_for() with each batch that goes to the writer. */
 void loop_poll_init(struct loop *l);

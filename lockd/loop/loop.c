@@ -79,6 +79,9 @@ static void on_client_gone(void *context, uint64_t client)
     l->meter.connections--;
     audit_disconnected(l->audit, client);
     service_disconnected(l->service, client);
+    if (LOCKD_ZOOKEEPER) {
+        loop_forget_words(l, client);
+    }
 }
 
 static void on_client_slow(void *context, uint64_t client, bool slow)
@@ -341,7 +344,8 @@ static void on_prepare(struct ev_loop *ev, ev_prepare *prepare, int events)
         large_pages_merge_free_blocks();
         measure_turn(l, now_ms);
     }
-    wake_at_ms = l->words.count > 0 ? 0 : min_of(wake_at_ms, clients_wake_ms(l->clients));
+    const bool has_words = l->words.count + l->listings.count > 0;
+    wake_at_ms = has_words ? 0 : min_of(wake_at_ms, clients_wake_ms(l->clients));
     if (l->steward != NULL) {
         wake_at_ms = min_of(wake_at_ms, steward_wake_ms(l->steward));
     }

@@ -82,6 +82,7 @@ void zk_connection_end(struct service *s, struct zk_connection *c)
     s->zookeeper->buffered -= c->output.capacity;
     table_free(s, (void *)c->output.packets.data, c->output.capacity, 1);
     table_free(s, c->identities, c->identities_size, 1);
+    zk_listing_drop_connection(s, c);
     list_remove(&c->output_at);
     list_remove(&c->all_at);
     table_remove(s, &s->zookeeper->connections, &c->by_client, hash_of_connection);

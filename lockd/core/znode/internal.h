@@ -123,6 +123,17 @@ struct zk_connection {
     struct zookeeper_send output; /* Owns its packets. */
 };
 
+/* Where the latest listing of the watches continues; see listing.c. */
+struct zk_listing {
+    uint64_t number;
+    bool by_path;
+    bool is_in_group;                 /* It has shown a watch of the current connection or path. */
+    bool is_cut;                      /* The mastership has ended since it began. */
+    size_t bucket;                    /* The next one of zookeeper.watched. */
+    struct zk_connection *connection; /* NULL: it has passed all. */
+    struct list *next;                /* In the watches of `connection`, or their head. */
+};
+
 struct zookeeper {
     struct hash_table connections, sessions;
     struct list all;
@@ -145,6 +156,7 @@ struct zookeeper {
     uint64_t of_kind[ZK_WATCH_KINDS];    /* Elements of `watched`. */
     size_t watched_bytes;                /* Of their paths. */
     struct list gone;                    /* Connections that have only their watches left. */
+    struct zk_listing listing;
 
     struct zk_change *first_change, *last_change;
     size_t changes_bytes;
@@ -347,6 +359,11 @@ bool zk_set_watches(struct service *s, struct zk_connection *c, const struct zk_
 /* Executes another request that only concerns watches.  May close the connection. */
 enum zk_error zk_watch_request(struct service *s, struct zk_connection *c,
                                const struct zk_request *request);
+
+/* --------------------------------------------------------------- listing.c */
+
+/* Call it before the connection leaves zookeeper.all. */
+void zk_listing_drop_connection(struct service *s, const struct zk_connection *c);
 
 /* --------------------------------------------------------------- changes.c */
 

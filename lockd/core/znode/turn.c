@@ -69,6 +69,7 @@ void zookeeper_begin(struct service *s)
 void zookeeper_lost(struct service *s)
 {
     znode_observe(s->state, /* observer= */ NULL);
+    s->zookeeper->listing.is_cut = true;
     LIST_FOR_EACH(c, &s->zookeeper->all, struct zk_connection, all_at) {
         zk_close(s, c, "this replica is no longer the master");
     }

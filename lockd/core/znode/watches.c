@@ -48,11 +48,6 @@ static struct zk_path hash_path(const struct service *s, struct bytes bytes)
     return path;
 }
 
-static struct zk_path path_of(const struct zk_watched *watched)
-{
-    return (struct zk_path){bytes_of(watched->path, watched->size), watched->hash};
-}
-
 /* ------------------------------------------------------------------- index */
 
 static uint64_t hash_of_watched(const void *s, const struct hash_link *link)
@@ -66,7 +61,7 @@ static bool has_key(const struct hash_link *link, const void *key)
     const struct zk_watched *watched = HASH_ELEMENT(link, const struct zk_watched, by_path);
     const struct watched_key *wanted = key;
     return watched->hash == wanted->path.hash && watched->kind == wanted->kind &&
-           bytes_equal(path_of(watched).bytes, wanted->path.bytes);
+           bytes_equal(zk_path_of(watched).bytes, wanted->path.bytes);
 }
 
 struct zk_watched *zk_watched_find(const struct service *s, struct zk_path path,
@@ -92,15 +87,21 @@ static bool is_same_pair(const struct hash_link *link, const void *key)
     return watch->connection == wanted->connection && watch->watched == wanted->watched;
 }
 
+struct zk_watch *zk_watch_find(const struct service *s, struct zk_connection *c,
+                               struct zk_watched *watched)
+{
+    const struct zk_watch key = {.connection = c, .watched = watched};
+    struct hash_link *link =
+        watched == NULL ? NULL
+                        : hash_table_find(&s->zookeeper->watches, hash_of_watch(s, &key.by_pair),
+                                          is_same_pair, &key);
+    return link == NULL ? NULL : HASH_ELEMENT(link, struct zk_watch, by_pair);
+}
+
 static struct zk_watch *find_watch(const struct service *s, struct zk_connection *c,
                                    struct zk_path path, enum zk_watch_kind kind)
 {
-    const struct zk_watch key = {.connection = c, .watched = zk_watched_find(s, path, kind)};
-    struct hash_link *link =
-        key.watched == NULL ? NULL
-                            : hash_table_find(&s->zookeeper->watches,
-                                              hash_of_watch(s, &key.by_pair), is_same_pair, &key);
-    return link == NULL ? NULL : HASH_ELEMENT(link, struct zk_watch, by_pair);
+    return zk_watch_find(s, c, zk_watched_find(s, path, kind));
 }
 
 /* Which kinds of the set `among` does the connection have at the path, or any if `c` is NULL? */
@@ -120,7 +121,7 @@ static unsigned kinds_at(const struct service *s, struct zk_connection *c, struc
 static bool has_other_kinds(const struct service *s, struct zk_connection *c,
                             const struct zk_watched *watched)
 {
-    return kinds_at(s, c, path_of(watched), ~(1u << watched->kind)) != 0;
+    return kinds_at(s, c, zk_path_of(watched), ~(1u << watched->kind)) != 0;
 }
 
 static struct zk_watched *add_watched(struct service *s, struct zk_path path,
@@ -181,6 +182,7 @@ static void add_watch(struct service *s, struct zk_connection *c, struct bytes n
     watch->watched->payer = watched != NULL ? watched->payer : watch;
     watch->watched->count++;
     watch->connection = c;
+    watch->listed = z->listing.number;
     list_push_back(&watch->watched->watches, &watch->watched_at);
     list_push_back(&c->watches, &watch->connection_at);
     table_insert(s, &z->watches, &watch->by_pair, hash_of_watch);
@@ -193,6 +195,7 @@ void zk_watch_end(struct service *s, struct zk_watch *watch)
     struct zookeeper *z = s->zookeeper;
     struct zk_watched *watched = watch->watched;
     table_remove(s, &z->watches, &watch->by_pair, hash_of_watch);
+    zk_listing_drop_watch(s, watch);
     list_remove(&watch->watched_at);
     list_remove(&watch->connection_at);
     const bool ends_pair = !has_other_kinds(s, watch->connection, watched);
@@ -335,58 +338,4 @@ enum zk_error zk_watch_request(struct service *s, struct zk_connection *c,
     }
     add_watch(s, c, request->path, request->number == 0 ? PERSISTENT : RECURSIVE);
     return ZK_OK;
-}
-
-/* ----------------------------------------------------------------- listing */
-
-/* A connection's path is visited once, for the first of its kinds.  False: `visit` has enough. */
-static bool visit_watch(const struct service *s, const struct zk_watch *watch,
-                        zookeeper_watch_visitor *visit, void *context)
-{
-    const struct zk_session *session = watch->connection->session;
-    const struct zk_path path = path_of(watch->watched);
-    const unsigned earlier = (1u << watch->watched->kind) - 1;
-    return session == NULL || kinds_at(s, watch->connection, path, earlier) != 0 ||
-           visit(context, session->id, path.bytes);
-}
-
-static bool visit_path(const struct service *s, struct zk_path path, zookeeper_watch_visitor *visit,
-                       void *context)
-{
-    for (enum zk_watch_kind kind = ON_DATA; kind <= RECURSIVE; kind++) {
-        const struct zk_watched *watched = zk_watched_find(s, path, kind);
-        if (watched == NULL) {
-            continue;
-        }
-        LIST_FOR_EACH(watch, &watched->watches, const struct zk_watch, watched_at) {
-            if (!visit_watch(s, watch, visit, context)) {
-                return false;
-            }
-        }
-    }
-    return true;
-}
-
-void zookeeper_list_watches(const struct service *s, bool by_path, zookeeper_watch_visitor *visit,
-                            void *context)
-{
-    if (!by_path) {
-        LIST_FOR_EACH(c, &s->zookeeper->all, const struct zk_connection, all_at) {
-            LIST_FOR_EACH(watch, &c->watches, const struct zk_watch, connection_at) {
-                if (!visit_watch(s, watch, visit, context)) {
-                    return;
-                }
-            }
-        }
-        return;
-    }
-    struct hash_walk walk = {.table = &s->zookeeper->watched};
-    for (const struct hash_link *link; (link = hash_table_next(&walk)) != NULL;) {
-        const struct zk_watched *watched = HASH_ELEMENT(link, const struct zk_watched, by_path);
-        const unsigned earlier = (1u << watched->kind) - 1;
-        if (kinds_at(s, /* c= */ NULL, path_of(watched), earlier) == 0 &&
-            !visit_path(s, path_of(watched), visit, context)) {
-            return;
-        }
-    }
 }

@@ -5,6 +5,7 @@
  *     watches.c  sets and removes watches
  *     changes.c  keeps each watched change once, and makes its watches due
  *     events.c   sends the events of due watches, and the replies that must follow them
+ *     listing.c  lists the watches for operators
  *
  * A change gets one notice for each path and kind that it triggers, however many connections watch
  * there.  The notices of a path form a chain, and a due watch points to the next one that it must
@@ -73,6 +74,7 @@ struct zk_watch {
     struct heap_link due_at;  /* In connection.due, while it has a notice. */
     struct zk_notice *notice; /* NULL: it isn't due. */
     uint64_t number;          /* Of the notice's change. */
+    uint64_t listed;          /* The listing with this number passes over it. */
 };
 
 /* A path with its hash, which continues that of the parent. */
@@ -80,6 +82,11 @@ struct zk_path {
     struct bytes bytes;
     uint64_t hash;
 };
+
+static inline struct zk_path zk_path_of(const struct zk_watched *watched)
+{
+    return (struct zk_path){bytes_of(watched->path, watched->size), watched->hash};
+}
 
 /* The work of this turn that `bytes` cost, if they are copied on their way to a socket. */
 static inline uint64_t zk_steps_of(size_t bytes)
@@ -95,6 +102,10 @@ struct zk_path zk_path_descend(const struct service *s, struct zk_path above, st
 /* NULL: the path has no watch of this kind. */
 struct zk_watched *zk_watched_find(const struct service *s, struct zk_path path,
                                    enum zk_watch_kind kind);
+
+/* NULL: the connection has no watch there, or `watched` is NULL. */
+struct zk_watch *zk_watch_find(const struct service *s, struct zk_connection *c,
+                               struct zk_watched *watched);
 
 /* Frees the watch unless it is due, and its path if that was the last watch. */
 void zk_watch_end(struct service *s, struct zk_watch *watch);
@@ -119,5 +130,10 @@ void zk_trigger_watches(struct service *s, uint64_t steps_max);
 /* Frees changes that all watches have passed, and closes the connections that keep too many.
  * True: more can be freed. */
 bool zk_trim_changes(struct service *s);
+
+/* --------------------------------------------------------------- listing.c */
+
+/* Call it before the watch leaves its connection's list. */
+void zk_listing_drop_watch(struct service *s, const struct zk_watch *watch);
 
 #endif

@@ -110,14 +110,27 @@ struct zookeeper_client {
     bool has_watches;
 };
 
-/* The listings borrow their arguments for the call of `visit`, which must not change the service.
- * Watches are grouped by their path or by their session.  Their visitor returns false to stop. */
+/* Visitors borrow their arguments for the call, and must not change the service. */
 void zookeeper_list_clients(const struct service *s,
                             void (*visit)(void *context, const struct zookeeper_client *client),
                             void *context);
-typedef bool zookeeper_watch_visitor(void *context, uint64_t session, struct bytes path);
-void zookeeper_list_watches(const struct service *s, bool by_path, zookeeper_watch_visitor *visit,
-                            void *context);
+
+/* Begins a listing of the watches, grouped by their path or by their session, and abandons the
+ * previous one.  Each call of zookeeper_continue_listing() then visits some, and the service may
+ * take turns in between.  A watch that exists throughout is visited, a new one isn't, and no pair
+ * of a session and a path is visited twice. */
+void zookeeper_begin_listing(struct service *s, bool by_path);
+
+enum zookeeper_progress {
+    ZOOKEEPER_UNFINISHED,
+    ZOOKEEPER_COMPLETE,
+    ZOOKEEPER_CUT, /* This replica has lost the mastership, and with it all watches. */
+};
+
+typedef void zookeeper_watch_visitor(void *context, uint64_t session, struct bytes path,
+                                     bool begins_group);
+enum zookeeper_progress zookeeper_continue_listing(struct service *s,
+                                                   zookeeper_watch_visitor *visit, void *context);
 
 /* Makes all connections count their packets from zero. */
 void zookeeper_reset_clients(struct service *s);

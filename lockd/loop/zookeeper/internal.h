@@ -19,25 +19,32 @@ struct bytes zookeeper_prove_peer(const struct conn_peer *peer,
 struct bytes zookeeper_prove_auth(const struct config *config, const struct zk_request *auth,
                                   uint8_t space[ZNODE_IDENTITIES_BYTES]);
 
-/* Does the time for its answer grow with the connections, watches or sessions? */
-bool zookeeper_word_is_costly(const struct conn_packet *word);
+enum word_cost {
+    WORD_CHEAP,
+    WORD_COSTLY, /* The time for its answer grows with the connections... */
+    WORD_LONG,   /* ...or with the watches or znodes, so that it comes in pieces. */
+};
 
-/* Appends the answer to a four-letter word. */
-void zookeeper_answer_word(struct loop *l, const struct conn_packet *word, struct wire_buffer *out);
+/* Only cheap words have arguments. */
+enum word_cost zookeeper_word_cost(const struct conn_packet *word);
 
 /* One word's request and answer. */
 struct word_call {
     struct loop *l;
     const struct conn_packet *packet;
+    struct loop_answer *answer;
     struct wire_buffer *out;
 };
+
+/* Appends the answer to a four-letter word, or its next piece.  While the answer is unfinished, no
+ * other long word may begin. */
+void zookeeper_answer_word(const struct word_call *call);
 
 /* Appends at most a line of 255 bytes. */
 __attribute__((format(printf, 2, 3))) void word_print(const struct word_call *call,
                                                       const char *format, ...);
 
-/* Each appends a listing, which is cut at a few MiB.  The last two are also cut at some number of
- * entries. */
+/* Each appends a listing, which is cut at a few MiB.  The last two append one piece of it. */
 void word_list_clients(const struct word_call *call, bool with_sessions);
 void word_list_sessions(const struct word_call *call);
 void word_list_watches(const struct word_call *call, bool by_path);

@@ -2,41 +2,47 @@
  *
  * listings.c -- the four-letter words that list connections, sessions and watches.
  *
- * The master has all connections and watches, even if a follower forwards the client.
+ * The master has all connections and watches, even if a follower forwards the client.  Sessions and
+ * watches can be too many for one turn, so they are listed in pieces.  The pieces don't wait for
+ * the client to read them, because a hung client would then block all later listings.
  */
 #include "lockd/loop/zookeeper/internal.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 enum {
     LISTING_BYTES_MAX = 8 * 1024 * 1024,
-    LISTING_ENTRIES_MAX = 50000, /* Watches, or sessions and znodes, that a turn has time for. */
-    PIECE_BYTES = 16 * 1024,
+    PIECE_BYTES = 64 * 1024, /* A piece of `dump` ends at this size... */
+    PIECE_STEPS = 1024,      /* ...or after this many sessions and znodes. */
 };
 
 struct listing {
     const struct word_call *call;
     bool with_sessions;
     bool by_path;
-    uint32_t entries;
-    uint64_t session;  /* Of the last watch. */
-    struct bytes path; /* The same. */
 };
 
-static bool is_full(const struct listing *listing)
+static bool is_full(const struct word_call *call)
 {
-    return listing->call->out->size >= LISTING_BYTES_MAX || listing->entries >= LISTING_ENTRIES_MAX;
+    return call->answer->sent + call->out->size >= LISTING_BYTES_MAX;
 }
 
-static void end_listing(const struct listing *listing)
+/* Call it after each piece.  True: that was the last one. */
+static bool end_piece(const struct word_call *call, enum zookeeper_progress progress)
 {
-    if (listing->entries >= LISTING_ENTRIES_MAX) {
-        word_print(listing->call, "The listing is cut at %d entries.\n", LISTING_ENTRIES_MAX);
-    } else if (is_full(listing)) {
-        word_print(listing->call, "The listing is cut at %d bytes.\n", LISTING_BYTES_MAX);
+    const bool is_unfinished = progress == ZOOKEEPER_UNFINISHED;
+    call->answer->is_unfinished = false;
+    if (is_full(call)) {
+        word_print(call, "The listing is cut at %d bytes.\n", LISTING_BYTES_MAX);
+    } else if (is_unfinished && call->l->stopping) {
+        word_print(call, "The listing is cut because this replica is stopping.\n");
+    } else if (progress == ZOOKEEPER_CUT) {
+        word_print(call, "The listing is cut because this replica is no longer the master.\n");
+    } else {
+        call->answer->is_unfinished = is_unfinished;
     }
+    return !call->answer->is_unfinished;
 }
 
 /* A watch may name any bytes, which must not start a line or control a terminal. */
@@ -61,7 +67,7 @@ static void print_client(void *context, const struct zookeeper_client *client)
 {
     const struct listing *listing = context;
     const struct word_call *call = listing->call;
-    if (is_full(listing)) {
+    if (is_full(call)) {
         return;
     }
     word_print(call, " /%.100s[%d](queued=%" PRIu32 ",recved=%" PRIu64 ",sent=%" PRIu64,
@@ -80,81 +86,81 @@ void word_list_clients(const struct word_call *call, bool with_sessions)
                                             .received = 1};
     zookeeper_list_clients(call->l->service, print_client, &listing);
     print_client(&listing, &caller);
-    end_listing(&listing);
+    (void)end_piece(call, ZOOKEEPER_COMPLETE);
     word_print(call, "\n");
 }
 
 /* ---------------------------------------------------------------- sessions */
 
-/* `space` has room for a piece of a read. */
-static void print_ephemerals(struct listing *listing, uint64_t session, uint8_t *space)
-{
-    const struct zk_request request = {.type = ZK_GET_EPHEMERALS, .path = ZK_TEXT("/")};
-    struct znode_cursor cursor = {.steps = INT64_MAX, .size_max = PIECE_BYTES};
-    do {
-        const size_t start = cursor.is_unfinished ? 0 : sizeof cursor.count;
-        struct writer w = writer_over(space, PIECE_BYTES + ZNODE_PIECE_ROOM);
-        (void)znode_read_some(service_state(listing->call->l->service), session, ZNODE_SUPER,
-                              &request, &cursor, &w);
-        struct reader r = reader_over(bytes_of(space + start, w.size - start));
-        for (; read_left(&r) > 0 && !is_full(listing); listing->entries++) {
-            print_path(listing->call, "\t", zk_read_string(&r));
-        }
-    } while (cursor.is_unfinished && !is_full(listing));
-}
-
-void word_list_sessions(const struct word_call *call)
+/* Prints the next znode of the current session, or else goes to the next session.  False: there is
+ * none. */
+static bool step_through_sessions(const struct word_call *call, uint8_t space[ZNODE_PATH_MAX])
 {
     const struct lease_state *state = service_state(call->l->service);
-    struct listing listing = {.call = call};
-    uint8_t *space = malloc(PIECE_BYTES + ZNODE_PIECE_ROOM);
-    if (space == NULL) {
-        word_print(call, "There is no memory for the listing.\n");
-        return;
+    struct znode_listing *at = &call->answer->ephemerals;
+    const struct bytes path = znode_list_ephemeral(state, at, space);
+    if (path.size > 0) {
+        print_path(call, "\t", path);
+        return true;
     }
-    word_print(call, "Sessions with their timeouts and ephemeral znodes:\n");
-    for (uint64_t id = 0; !is_full(&listing) && (id = lease_session_next(state, id)) != 0;) {
-        struct lease_session session;
-        listing.entries++;
-        if (lease_session_get(state, id, &session) &&
-            bytes_equal(session.principal, ZNODE_PRINCIPAL)) {
-            word_print(call, "0x%" PRIx64 "\t%" PRIu32 "ms\n", id, session.lease_ms);
-            print_ephemerals(&listing, id, space);
-        }
+    *at = (struct znode_listing){.session = lease_session_next(state, at->session),
+                                 .zxid = at->zxid};
+    struct lease_session session;
+    if (at->session != 0 && lease_session_get(state, at->session, &session) &&
+        bytes_equal(session.principal, ZNODE_PRINCIPAL)) {
+        word_print(call, "0x%" PRIx64 "\t%" PRIu32 "ms\n", at->session, session.lease_ms);
     }
-    end_listing(&listing);
-    free(space);
+    return at->session != 0;
+}
+
+/* Newer znodes are left out, so that a path that changes its owner meanwhile isn't shown twice. */
+void word_list_sessions(const struct word_call *call)
+{
+    uint8_t space[ZNODE_PATH_MAX];
+    if (!call->answer->is_unfinished) {
+        call->answer->ephemerals.zxid = znode_counts(service_state(call->l->service)).zxid;
+        word_print(call, "Sessions with their timeouts and ephemeral znodes:\n");
+    }
+    bool has_more = true;
+    for (uint32_t steps = 0;
+         has_more && steps < PIECE_STEPS && call->out->size < PIECE_BYTES && !is_full(call);
+         steps++) {
+        has_more = step_through_sessions(call, space);
+    }
+    (void)end_piece(call, has_more ? ZOOKEEPER_UNFINISHED : ZOOKEEPER_COMPLETE);
 }
 
 /* ----------------------------------------------------------------- watches */
 
-static bool print_watch(void *context, uint64_t session, struct bytes path)
+static void print_watch(void *context, uint64_t session, struct bytes path, bool begins_group)
 {
-    struct listing *listing = context;
+    const struct listing *listing = context;
     const struct word_call *call = listing->call;
+    if (is_full(call)) {
+        return;
+    }
     if (listing->by_path) {
-        if (!bytes_equal(path, listing->path)) {
+        if (begins_group) {
             print_path(call, "", path);
         }
         word_print(call, "\t0x%" PRIx64 "\n", session);
     } else {
-        if (session != listing->session) {
+        if (begins_group) {
             word_print(call, "0x%" PRIx64 "\n", session);
         }
         print_path(call, "\t", path);
     }
-    listing->session = session;
-    listing->path = path;
-    listing->entries++;
-    return !is_full(listing);
 }
 
 void word_list_watches(const struct word_call *call, bool by_path)
 {
     struct listing listing = {.call = call, .by_path = by_path};
-    zookeeper_list_watches(call->l->service, by_path, print_watch, &listing);
-    end_listing(&listing);
-    word_print(call, "\n");
+    if (!call->answer->is_unfinished) {
+        zookeeper_begin_listing(call->l->service, by_path);
+    }
+    if (end_piece(call, zookeeper_continue_listing(call->l->service, print_watch, &listing))) {
+        word_print(call, "\n");
+    }
 }
 
 static void count_watcher(void *count, const struct zookeeper_client *client)

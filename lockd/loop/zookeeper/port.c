@@ -13,12 +13,20 @@
 
 /* ------------------------------------------------------------------- words */
 
-static void answer_word(struct loop *l, uint64_t client, const struct conn_packet *word)
+/* Sends the answer, or its next piece if `answer` is unfinished. */
+static void answer_word(struct loop *l, uint64_t client, const struct conn_packet *word,
+                        struct loop_answer *answer)
 {
     struct wire_buffer out = {.data = NULL};
-    zookeeper_answer_word(l, word, &out);
-    const struct conn_output output = {.bytes = bytes_of(out.data, out.failed ? 0 : out.size),
-                                       .closed = "its word is answered"};
+    const bool continues = answer->is_unfinished;
+    zookeeper_answer_word(&(struct word_call){l, word, answer, &out});
+    answer->is_unfinished = answer->is_unfinished && !out.failed;
+    answer->sent += out.size;
+    const struct conn_output output = {
+        .bytes = out.failed ? ZK_TEXT("There is no memory for the answer.\n")
+                            : bytes_of(out.data, out.size),
+        .continues = continues,
+        .closed = answer->is_unfinished ? NULL : "its word is answered"};
     clients_send_packets(l->clients, client, &output);
     wire_buffer_free(&out);
 }
@@ -26,9 +34,10 @@ static void answer_word(struct loop *l, uint64_t client, const struct conn_packe
 /* A word may take milliseconds, and any number of them can arrive together. */
 static void take_word(struct loop *l, uint64_t client, const struct conn_packet *packet)
 {
-    struct loop_words *words = &l->words;
-    if (!zookeeper_word_is_costly(packet)) {
-        answer_word(l, client, packet);
+    const enum word_cost cost = zookeeper_word_cost(packet);
+    struct loop_words *words = cost == WORD_LONG ? &l->listings : &l->words;
+    if (cost == WORD_CHEAP) {
+        answer_word(l, client, packet, &(struct loop_answer){.sent = 0});
     } else if (words->count == LOOP_WORDS_MAX) {
         const struct conn_output output = {
             .bytes = ZK_TEXT("Too many four-letter words are waiting; try again later.\n"),
@@ -36,26 +45,40 @@ static void take_word(struct loop *l, uint64_t client, const struct conn_packet 
         clients_send_packets(l->clients, client, &output);
     } else {
         struct loop_word *word = &words->ring[(words->first + words->count++) % LOOP_WORDS_MAX];
-        word->client = client;
+        *word = (struct loop_word){.client = client};
         memcpy(word->letters, packet->bytes.data, sizeof word->letters);
         memcpy(word->address, packet->peer->address, sizeof word->address);
     }
 }
 
-static void answer_waiting_words(struct loop *l)
+static void answer_waiting_words(struct loop *l, struct loop_words *words)
 {
-    struct loop_words *words = &l->words;
     const uint64_t until_ms = words->count == 0 ? 0 : clock_boottime_ms() + LOOP_TURN_MS;
     while (words->count > 0 && clock_boottime_ms() < until_ms) {
         const struct loop_word *word = &words->ring[words->first];
         struct conn_peer peer = {.subject = ""};
         memcpy(peer.address, word->address, sizeof peer.address);
-        answer_word(l, word->client,
-                    &(struct conn_packet){.kind = CONN_WORD,
-                                          .bytes = bytes_of(word->letters, sizeof word->letters),
-                                          .peer = &peer});
-        words->first = (words->first + 1) % LOOP_WORDS_MAX;
-        words->count--;
+        const struct conn_packet packet = {.kind = CONN_WORD,
+                                           .bytes = bytes_of(word->letters, sizeof word->letters),
+                                           .peer = &peer};
+        if (!word->is_gone) {
+            answer_word(l, word->client, &packet, &words->answer);
+        }
+        if (word->is_gone || !words->answer.is_unfinished) {
+            words->answer = (struct loop_answer){.sent = 0};
+            words->first = (words->first + 1) % LOOP_WORDS_MAX;
+            words->count--;
+        }
+    }
+}
+
+/* Other words are too quickly answered to be worth the search. */
+void loop_forget_words(struct loop *l, uint64_t client)
+{
+    struct loop_words *words = &l->listings;
+    for (uint32_t i = 0; i < words->count; i++) {
+        struct loop_word *word = &words->ring[(words->first + i) % LOOP_WORDS_MAX];
+        word->is_gone = word->is_gone || word->client == client;
     }
 }
 
@@ -161,5 +184,6 @@ void loop_send_packets(struct loop *l, uint64_t now_ms, const struct zookeeper_o
         }
         clients_send_packets(l->clients, send->client, &output);
     }
-    answer_waiting_words(l);
+    answer_waiting_words(l, &l->words);
+    answer_waiting_words(l, &l->listings);
 }

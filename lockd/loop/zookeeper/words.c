@@ -225,7 +225,8 @@ void zookeeper_trace(const struct loop *l, const struct zookeeper_answer *answer
 enum {
     NEEDS_MASTER = 1, /* Without a master, the answer only reports that. */
     OPTIONAL = 2,     /* It needs "all_words". */
-    COSTLY = 4,       /* See zookeeper_word_is_costly().  Such a word has no argument. */
+    COSTLY = 4,       /* See enum word_cost for this and the next. */
+    LONG = 8,
 };
 
 static const struct word {
@@ -242,9 +243,9 @@ static const struct word {
     {"mntr", answer_mntr, NEEDS_MASTER | COSTLY},
     {"cons", answer_cons, NEEDS_MASTER | COSTLY},
     {"wchs", answer_wchs, NEEDS_MASTER | COSTLY},
-    {"wchc", answer_wchc, NEEDS_MASTER | OPTIONAL | COSTLY},
-    {"wchp", answer_wchp, NEEDS_MASTER | OPTIONAL | COSTLY},
-    {"dump", word_list_sessions, NEEDS_MASTER | OPTIONAL | COSTLY},
+    {"wchc", answer_wchc, NEEDS_MASTER | OPTIONAL | LONG},
+    {"wchp", answer_wchp, NEEDS_MASTER | OPTIONAL | LONG},
+    {"dump", word_list_sessions, NEEDS_MASTER | OPTIONAL | LONG},
     {"dirs", answer_dirs, OPTIONAL},
     {"srst", answer_srst, OPTIONAL},
     {"crst", answer_crst, OPTIONAL | COSTLY},
@@ -262,30 +263,31 @@ static const struct word *find_word(const char *letters)
     return NULL;
 }
 
-bool zookeeper_word_is_costly(const struct conn_packet *word)
+enum word_cost zookeeper_word_cost(const struct conn_packet *word)
 {
     const struct word *found = find_word((const char *)word->bytes.data);
-    return found != NULL && (found->traits & COSTLY) != 0;
+    const unsigned traits = found == NULL ? 0 : found->traits;
+    return (traits & LONG) != 0 ? WORD_LONG : (traits & COSTLY) != 0 ? WORD_COSTLY : WORD_CHEAP;
 }
 
-void zookeeper_answer_word(struct loop *l, const struct conn_packet *word,
-                           struct wire_buffer *out)
+void zookeeper_answer_word(const struct word_call *call)
 {
-    const struct word_call call = {.l = l, .packet = word, .out = out};
-    const char *letters = (const char *)word->bytes.data;
+    const struct loop *l = call->l;
+    const char *letters = (const char *)call->packet->bytes.data;
     const struct word *found = find_word(letters);
     if (found == NULL) {
-        word_print(&call, "%.4s is not a word that lockd answers; lockd.conf(5) lists them.\n",
+        word_print(call, "%.4s is not a word that lockd answers; lockd.conf(5) lists them.\n",
                    letters);
     } else if ((found->traits & OPTIONAL) != 0 && !l->config->zookeeper.all_words) {
         /* Exporters look for the first sentence. */
-        word_print(&call,
+        word_print(call,
                    "%.4s is not executed because it is not in the whitelist. To enable it, set "
                    "\"all_words\": true in \"zookeeper\" of lockd.conf.\n",
                    letters);
-    } else if ((found->traits & NEEDS_MASTER) != 0 && !is_serving(l)) {
-        word_print(&call, "This ZooKeeper instance is not currently serving requests\n");
+    } else if ((found->traits & NEEDS_MASTER) != 0 && !is_serving(l) &&
+               !call->answer->is_unfinished) {
+        word_print(call, "This ZooKeeper instance is not currently serving requests\n");
     } else {
-        found->answer(&call);
+        found->answer(call);
     }
 }

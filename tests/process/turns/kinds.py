@@ -274,6 +274,24 @@ def zookeeper_watchers(c: Clients, count: int) -> Steps:
     yield ()
 
 
+def listings(c: Clients, count: int) -> Steps:
+    """Nothing ends here.  Thirty clients request listings together, and read them one by one."""
+    next(zookeeper_watches(c, count))
+    client = c.connect_zookeeper()
+    create_znodes(client, count, 1000, zk.EPHEMERAL)
+    c.drain(client.socket, ping=True)
+    yield ()
+    readers = [zk.Connection(c.master.zookeeper) for _ in range(30)]
+    for reader, word in zip(readers, [b"wchc", b"wchp", b"dump"] * 10):
+        reader.write(word)
+    for reader in readers:
+        with reader:
+            listing = reader.rest()
+        if listing.count(b"/") < count and b"is cut at" not in listing[-100:]:
+            raise Failed("a listing is incomplete")
+    yield ()
+
+
 # --------------------------------------------------------------- new master
 
 
@@ -312,6 +330,7 @@ KINDS = (
     Kind("access list changes", access_list),
     Kind("ephemeral znodes", ephemeral_znodes),
     Kind("ZooKeeper's watches", zookeeper_watches),
+    Kind("listings of those two", listings),
     Kind("watchers, twice as many changes", watchers, 5000),
     Kind("ZooKeeper's watchers, likewise", zookeeper_watchers, 5000),
     Kind(NEW_MASTER + "sessions", new_master(live_sessions), 196_000),

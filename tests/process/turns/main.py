@@ -137,7 +137,7 @@ def observe(clients: Clients, kind: Kind, count: int, result: Result) -> None:
 
 
 def measure(kind: Kind, count: int, options: argparse.Namespace) -> Result:
-    cell = Cell(options.replicas, plain=True, zookeeper=True, requests_max=256,
+    cell = Cell(options.replicas, plain=True, zookeeper={"all_words": True}, requests_max=256,
                 memory_limit_mib=options.memory_mib, master_lease_ms=options.master_lease_ms,
                 disk_stall_ms=options.master_lease_ms if options.master_lease_ms > 2000 else None,
                 cache_lease_ms=min(60000, 10000 + count // 4))

@@ -2,6 +2,9 @@
 """The figures and listings of the four-letter words, and the words that need "all_words"."""
 
 import re
+import select
+import socket
+import time
 
 from harness import zookeeper as zk
 from harness.cell import FIRM, Cell
@@ -72,11 +75,11 @@ def _():
             assert len(listing) < 9000000 and listing.endswith("is cut at 8388608 bytes.\n\n")
 
 
-@case("listings of very many entries are cut, also if many clients request them together")
+@case("listings of very many entries are whole, and monitoring doesn't wait for them")
 def _():
     with Cell(1, zookeeper={"all_words": True}, **FIRM) as cell, connect(cell.start()) as client:
         address = cell.master().zookeeper
-        paths = [f"/{number}" for number in range(60000)]
+        paths = [f"/{number:06}" for number in range(60000)]
         for first in range(0, len(paths), 10000):
             batch = paths[first:first + 10000]
             client.ok(zk.multi(*(zk.create(path, kind=zk.EPHEMERAL) for path in batch)))
@@ -86,9 +89,36 @@ def _():
             connection.write(letters)
         for connection in connections:
             with connection:
-                listing = connection.rest().decode()
-            assert 49990 < listing.count("/") <= 50000, listing.count("/")
-            assert listing.rstrip().endswith("is cut at 50000 entries."), listing[-100:]
+                assert sorted(re.findall(r"/\d+", connection.rest().decode())) == paths
+
+        flood = [zk.Connection(address) for _ in range(500)]
+        answered = select.poll()
+        for connection in flood:
+            connection.write(b"wchp")
+            answered.register(connection.socket, select.POLLIN)
+        assert figures(address)["zk_watch_count"] == "60000"
+        assert len(answered.poll(0)) < len(flood) / 2, "mntr waited for the listings"
+        for connection in flood:
+            connection.close()
+        assert zk.word(address, "wchc").count("/") == len(paths)
+
+
+@case("a long listing is whole for a client that reads late, sends more, or ends its input")
+def _():
+    with Cell(1, zookeeper={"all_words": True}, **FIRM) as cell, connect(cell.start()) as client:
+        for number in range(500):
+            client.call(zk.exists(f"/{number}{'x' * 16000}", watch=True))
+        late, typing, ending = (zk.Connection(cell.master().zookeeper) for _ in range(3))
+        for connection in late, typing, ending:
+            connection.write(b"wchc")
+            connection.socket.recv(1, socket.MSG_PEEK)
+        time.sleep(3)  # Longer than a refused client gets to read the reason.
+        typing.write(b"\n")
+        ending.socket.shutdown(socket.SHUT_WR)
+        for connection in late, typing, ending:
+            with connection:
+                listing = connection.rest()
+            assert listing.count(b"/") == 500 and listing.endswith(b"x\n\n"), len(listing)
 
 
 @case("srst and crst reset their counts, and stmk sets the mask that gtmk shows")

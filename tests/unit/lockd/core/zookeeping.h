@@ -291,7 +291,7 @@ static inline void ask_multi(struct cell *cell, uint32_t client, int32_t type, c
     send_request(cell, client);
 }
 
-static void await_replies(struct cell *cell, uint32_t client)
+static inline void await_replies(struct cell *cell, uint32_t client)
 {
     while (cell->clients[client].answered < cell->clients[client].sent) {
         if (cell->clients[client].closed != NULL) {
