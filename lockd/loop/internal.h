@@ -62,14 +62,15 @@ enum {
 
 enum { LOOP_TRACE_MASK = 306 }; /* ZooKeeper's default; see zookeeper/words.c. */
 
-enum { LOOP_WORDS_MAX = 1024 };
+enum { LOOP_WORDS_MAX = 1024, LOOP_WORD_QUEUES = 3 };
 
 /* A ring of the four-letter words that wait for their turn; see zookeeper/port.c. */
 struct loop_words {
     uint32_t first, count;
     struct loop_word {
         uint64_t client;
-        bool is_gone; /* Its connection has ended. */
+        uint64_t masterships_lost; /* When it arrived. */
+        bool is_gone;              /* Its connection has ended. */
         char letters[4];
         char address[ADDRESS_MAX];
     } ring[LOOP_WORDS_MAX];
@@ -151,7 +152,8 @@ struct loop {
 
     struct recent zookeeper_refusals; /* Those that were logged. */
     uint64_t zookeeper_trace_mask;
-    struct loop_words words, listings; /* Monitoring doesn't wait for long listings. */
+    struct loop_words words[LOOP_WORD_QUEUES]; /* See enum word_cost. */
+    uint32_t words_waiting, next_words;        /* In all queues; the one to be served next. */
 
     struct paxos_note note; /* The last one logged. */
     uint64_t note_ms;       /* When `note` was logged. */

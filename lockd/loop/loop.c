@@ -344,8 +344,7 @@ static void on_prepare(struct ev_loop *ev, ev_prepare *prepare, int events)
         large_pages_merge_free_blocks();
         measure_turn(l, now_ms);
     }
-    const bool has_words = l->words.count + l->listings.count > 0;
-    wake_at_ms = has_words ? 0 : min_of(wake_at_ms, clients_wake_ms(l->clients));
+    wake_at_ms = l->words_waiting > 0 ? 0 : min_of(wake_at_ms, clients_wake_ms(l->clients));
     if (l->steward != NULL) {
         wake_at_ms = min_of(wake_at_ms, steward_wake_ms(l->steward));
     }

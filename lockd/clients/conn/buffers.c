@@ -4,6 +4,7 @@
  *
  * A connection that needs a large buffer beyond buffered_max may overdraw that by a quarter.  At
  * the end of the turn, the connections of the user that has buffered the most are closed instead.
+ * Before that, the unread answers to four-letter words are cut, because no session depends on them.
  * Shares are computed only then, so ordinary traffic doesn't pay for them.
  */
 #include "lockd/clients/conn/forward.h"
@@ -39,6 +40,13 @@ bool conn_may_overdraw(const struct conn *c)
     return !c->stranger && all->buffered <= all->overdraft_max;
 }
 
+void conns_overdraw_for_word(struct conns *all)
+{
+    if (all->buffered > all->buffered_max) {
+        all->overdraft_max = all->buffered + all->buffered_max / 4;
+    }
+}
+
 static void count_buffers(struct conns *all, struct shares *sizes)
 {
     LIST_FOR_EACH(c, &all->open, struct conn, open_at) {
@@ -49,6 +57,16 @@ static void count_buffers(struct conns *all, struct shares *sizes)
             struct share *user = share_make_numbered(sizes, &sizes->whole, owner->user);
             struct share *host = share_make_numbered(sizes, user, owner->host);
             share_add(share_make_numbered(sizes, host, c->number), size);
+        }
+    }
+}
+
+/* The oldest come first. */
+static void cut_words(struct conns *all, uint64_t goal)
+{
+    LIST_FOR_EACH(c, &all->open, struct conn, open_at) {
+        if (all->buffered > goal) {
+            conn_word_cut(c);
         }
     }
 }
@@ -64,6 +82,9 @@ void conns_shed_buffers(struct conns *all)
         all->buffered -= unused->capacity;
         all->spares_bytes -= unused->capacity;
         wire_buffer_free(unused);
+    }
+    if (all->buffered > limit) {
+        cut_words(all, goal);
     }
     if (all->buffered > limit) {
         count_buffers(all, &sizes);

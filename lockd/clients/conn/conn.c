@@ -140,6 +140,7 @@ void conn_kill(struct conn *c, const char *reason)
     if (c->forward != NULL) {
         conn_forward_end(c, reason);
     }
+    conn_word_end(c);
     free(c->credential);
     conn_tls_free(c);
     conn_drop_output(c);
@@ -189,7 +190,7 @@ static const char *reason_to_close(const struct conn *c, uint64_t now_ms)
 {
     const struct config *config = c->all->config;
     if (c->state == CONN_LINGERING) {
-        return now_ms >= c->end_ms ? "refused" : NULL;
+        return now_ms >= c->end_ms && !conn_word_is_on_its_way(c) ? "refused" : NULL;
     }
     if (conn_is_link(c)) {
         return NULL; /* It ends with its client, or at the master. */

@@ -8,6 +8,7 @@
  *     read.c    reading from sockets
  *     input.c   parsing lines
  *     packets.c the same for ZooKeeper's packets
+ *     word.c    the answers to its four-letter words
  *     window.c  how many requests may be outstanding
  *     output.c  sending
  *     print.c   printing replies and notifications
@@ -253,6 +254,9 @@ void conn_set_host(struct conn *c, const char *address);
 
 /* Call it when the connection needs more than the buffers have left.  False: close it. */
 bool conn_may_overdraw(const struct conn *c);
+
+/* Call it when the answer to a word has grown.  That leaves the others their whole overdraft. */
+void conns_overdraw_for_word(struct conns *all);
 void conns_shed_buffers(struct conns *all); /* At the end of a turn, after an overdraft. */
 
 /* conn.c */
@@ -373,6 +377,20 @@ size_t conn_handle_packets(struct conn *c, uint64_t now_ms, const char *data, si
 
 /* Answers no more requests, sends what is left, and then closes the connection. */
 void conn_end_packets(struct conn *c, uint64_t now_ms);
+
+/* word.c.  All but the first do nothing unless the connection has a word. */
+
+/* Adds a piece of the answer.  The connection begins to linger when the last one is sent. */
+void conn_word_send(struct conn *c, const struct conn_output *output);
+
+/* Replaces a long unsent answer, after its current line, with a line that says so. */
+void conn_word_cut(struct conn *c);
+
+/* Has the client yet to acknowledge a part?  If the socket were closed, any input would drop it. */
+bool conn_word_is_on_its_way(const struct conn *c);
+
+/* Call it before the socket is closed.  Makes that a reset if the answer is incomplete. */
+void conn_word_end(const struct conn *c);
 
 /* heard.c */
 

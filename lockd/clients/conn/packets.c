@@ -120,20 +120,18 @@ void conns_send_packets(struct conns *all, uint64_t client, const struct conn_ou
     if (c == NULL || c->state == CONN_LINGERING) {
         return;
     }
+    if (c->has_word) {
+        conn_word_send(c, output);
+        return;
+    }
     if (c->tags.count > 0) { /* Otherwise conn_end_packets() has been called. */
         c->tags.count -= output->answered;
         c->tags.command_bytes -= output->answered_bytes;
     }
     conn_add_output(c, output->bytes, output->continues);
-    if (output->closed == NULL || c->state == CONN_DEAD) {
-        return;
-    }
-    trace_event(TRACE_DEBUG, "client.closing", trace_number("client", client),
-                trace_text("reason", output->closed));
-    if (c->has_word) { /* A listing may take long to read, so it lingers only once that is sent. */
-        c->tags = (struct tag_list){.count = 0};
-        conn_mark_dirty(c);
-    } else {
+    if (output->closed != NULL && c->state != CONN_DEAD) {
+        trace_event(TRACE_DEBUG, "client.closing", trace_number("client", client),
+                    trace_text("reason", output->closed));
         conn_end_packets(c, clock_boottime_ms());
     }
 }

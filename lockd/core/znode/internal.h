@@ -119,6 +119,7 @@ struct zk_connection {
     struct share *count_share, *size_share; /* NULL: it has no watches, or is evicted. */
     char address[ZOOKEEPER_ADDRESS_MAX];
     uint64_t answered, sent; /* Packets; see zookeeper_list_clients(). */
+    uint64_t listed_path;    /* The value of zk_listing.paths when it was last shown. */
 
     struct zookeeper_send output; /* Owns its packets. */
 };
@@ -128,8 +129,9 @@ struct zk_listing {
     uint64_t number;
     bool by_path;
     bool is_in_group;                 /* It has shown a watch of the current connection or path. */
-    bool is_cut;                      /* The mastership has ended since it began. */
-    size_t bucket;                    /* The next one of zookeeper.watched. */
+    uint64_t paths;                   /* How many all listings by path have entered. */
+    size_t bucket;                    /* Of zookeeper.watched. */
+    uint64_t hash;                    /* It has shown that bucket's paths with lower hashes. */
     struct zk_connection *connection; /* NULL: it has passed all. */
     struct list *next;                /* In the watches of `connection`, or their head. */
 };
@@ -146,7 +148,7 @@ struct zookeeper {
     struct zk_reading *reading; /* NULL: the first of them hasn't begun. */
     uint64_t read_from_ms;      /* It lets writes pass until then; 0: they have had their turn. */
     uint32_t writes;            /* Of clients, on their way through the log. */
-    uint64_t outstanding;
+    uint64_t outstanding, masterships_lost;
     size_t buffered;   /* Bytes of all queues and outputs. */
     size_t turn_bytes; /* Output since the last turn. */
     bool output_left;  /* See zk_send_output(). */

@@ -8,16 +8,16 @@
  */
 #include "lockd/core/znode/watches.h"
 
+#include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
-enum { STEPS_LISTING = 4096, STEPS_LINE = 4 };
+enum { STEPS_LISTING = 4096, STEPS_WATCH = 4 };
 
 struct walk {
     struct service *s;
     zookeeper_watch_visitor *visit;
     void *context;
     uint64_t steps;
-    struct zk_watched *kinds[ZK_WATCH_KINDS]; /* Of the current path; NULL: no such watch. */
 };
 
 /* `node` is the `all_at` of a connection, or the head of that list. */
@@ -32,7 +32,8 @@ static void enter_connection(struct zookeeper *z, struct list *node)
 void zookeeper_begin_listing(struct service *s, bool by_path)
 {
     struct zookeeper *z = s->zookeeper;
-    z->listing = (struct zk_listing){.number = z->listing.number + 1, .by_path = by_path};
+    z->listing = (struct zk_listing){
+        .number = z->listing.number + 1, .by_path = by_path, .paths = z->listing.paths};
     enter_connection(z, z->all.next);
 }
 
@@ -50,34 +51,29 @@ void zk_listing_drop_watch(struct service *s, const struct zk_watch *watch)
     }
 }
 
-static void enter_path(struct walk *walk, struct zk_watched *watched)
+/* Marks the watch.  False: it had the mark already, or its connection is closed. */
+static bool take_watch(struct walk *walk, struct zk_watch *watch)
 {
-    for (enum zk_watch_kind kind = ON_DATA; kind <= RECURSIVE; kind++) {
-        walk->kinds[kind] =
-            kind == watched->kind ? watched : zk_watched_find(walk->s, zk_path_of(watched), kind);
-    }
-    walk->steps += 1 + zk_steps_of(watched->size);
+    const uint64_t number = walk->s->zookeeper->listing.number;
+    const bool is_new = watch->listed != number;
+    watch->listed = number;
+    walk->steps += STEPS_WATCH;
+    return is_new && watch->connection->session != NULL;
 }
 
-/* The watch is one of the current path. */
-static void show_watch(struct walk *walk, struct zk_watch *watch)
+static void show_watch(struct walk *walk, const struct zk_watch *watch)
 {
     struct zk_listing *listing = &walk->s->zookeeper->listing;
-    struct zk_connection *c = watch->connection;
-    walk->steps += STEPS_LINE;
-    if (watch->listed == listing->number || c->session == NULL) {
-        return;
-    }
-    for (enum zk_watch_kind kind = ON_DATA; kind <= RECURSIVE; kind++) {
-        struct zk_watch *same =
-            kind == watch->watched->kind ? watch : zk_watch_find(walk->s, c, walk->kinds[kind]);
-        if (same != NULL) {
-            same->listed = listing->number;
-        }
-    }
-    walk->visit(walk->context, c->session->id, zk_path_of(watch->watched).bytes,
+    walk->visit(walk->context, watch->connection->session->id, zk_path_of(watch->watched).bytes,
                 /* begins_group= */ !listing->is_in_group);
     listing->is_in_group = true;
+}
+
+/* The watches of this kind at the same path; NULL: there are none. */
+static struct zk_watched *find_kind(const struct walk *walk, struct zk_watched *watched,
+                                    enum zk_watch_kind kind)
+{
+    return kind == watched->kind ? watched : zk_watched_find(walk->s, zk_path_of(watched), kind);
 }
 
 /* False: the listing is complete. */
@@ -95,63 +91,86 @@ static bool step_by_session(struct walk *walk)
     }
     struct zk_watch *watch = LIST_ELEMENT(listing->next, struct zk_watch, connection_at);
     listing->next = listing->next->next;
-    enter_path(walk, watch->watched);
-    show_watch(walk, watch);
+    if (take_watch(walk, watch)) {
+        show_watch(walk, watch);
+        walk->steps += zk_steps_of(watch->watched->size);
+        for (enum zk_watch_kind kind = ON_DATA; kind <= RECURSIVE; kind++) {
+            struct zk_watch *same =
+                kind == watch->watched->kind
+                    ? NULL
+                    : zk_watch_find(walk->s, c, find_kind(walk, watch->watched, kind));
+            if (same != NULL) {
+                same->listed = listing->number;
+            }
+        }
+    }
     return true;
 }
 
-/* A path has at most one watch for each connection and kind, so it needs no pause. */
-static void show_path(struct walk *walk)
+/* Events reorder the watches of a path, so the walk can't pause among them.  They are at most one
+ * for each connection and kind. */
+static void show_path(struct walk *walk, struct zk_watched *first)
 {
-    walk->s->zookeeper->listing.is_in_group = false;
-    for (enum zk_watch_kind kind = ON_DATA; kind <= RECURSIVE; kind++) {
-        if (walk->kinds[kind] != NULL) {
-            LIST_FOR_EACH(watch, &walk->kinds[kind]->watches, struct zk_watch, watched_at) {
+    struct zk_listing *listing = &walk->s->zookeeper->listing;
+    listing->is_in_group = false;
+    listing->paths++;
+    for (enum zk_watch_kind kind = first->kind; kind <= RECURSIVE; kind++) {
+        const struct zk_watched *watched = find_kind(walk, first, kind);
+        if (watched == NULL) {
+            continue;
+        }
+        LIST_FOR_EACH(watch, &watched->watches, struct zk_watch, watched_at) {
+            if (take_watch(walk, watch) && watch->connection->listed_path != listing->paths) {
+                watch->connection->listed_path = listing->paths;
                 show_watch(walk, watch);
             }
         }
     }
 }
 
-static bool is_first_kind(const struct walk *walk, const struct zk_watched *watched)
+static bool is_first_kind(const struct walk *walk, struct zk_watched *watched)
 {
     enum zk_watch_kind kind = ON_DATA;
-    while (walk->kinds[kind] == NULL) {
+    while (find_kind(walk, watched, kind) == NULL) {
         kind++;
     }
     return kind == watched->kind;
 }
 
-/* All kinds of a path are in one bucket, and the table only moves them to a higher one. */
+/* Shows the paths of a bucket in the order of their hashes, which all kinds of a path share.  The
+ * table only ever moves a path to a higher bucket. */
 static bool step_by_path(struct walk *walk)
 {
     struct zookeeper *z = walk->s->zookeeper;
-    if (z->listing.bucket >= z->watched.buckets) {
+    struct zk_listing *listing = &z->listing;
+    if (listing->bucket >= z->watched.buckets) {
         return false;
     }
-    struct hash_link *link = z->watched.first[z->listing.bucket++];
-    for (; link != NULL; link = link->next) {
+    struct hash_link *first = z->watched.first[listing->bucket];
+    uint64_t least = UINT64_MAX;
+    for (struct hash_link *link = first; link != NULL; link = link->next) {
+        const uint64_t hash = HASH_ELEMENT(link, struct zk_watched, by_path)->hash;
+        least = hash >= listing->hash ? min_of(least, hash) : least;
+    }
+    for (struct hash_link *link = first; link != NULL; link = link->next) {
         struct zk_watched *watched = HASH_ELEMENT(link, struct zk_watched, by_path);
-        enter_path(walk, watched);
-        if (is_first_kind(walk, watched)) {
-            show_path(walk);
+        if (watched->hash == least && is_first_kind(walk, watched)) {
+            walk->steps += zk_steps_of(watched->size);
+            show_path(walk, watched);
         }
     }
+    listing->bucket += least == UINT64_MAX;
+    listing->hash = least == UINT64_MAX ? 0 : least + 1;
     return true;
 }
 
-enum zookeeper_progress zookeeper_continue_listing(struct service *s,
-                                                   zookeeper_watch_visitor *visit, void *context)
+bool zookeeper_continue_listing(struct service *s, zookeeper_watch_visitor *visit, void *context)
 {
-    const struct zk_listing *listing = &s->zookeeper->listing;
-    if (listing->is_cut) {
-        return ZOOKEEPER_CUT;
-    }
     struct walk walk = {.s = s, .visit = visit, .context = context};
     for (; walk.steps < STEPS_LISTING; walk.steps++) {
-        if (!(listing->by_path ? step_by_path(&walk) : step_by_session(&walk))) {
-            return ZOOKEEPER_COMPLETE;
+        if (!(s->zookeeper->listing.by_path ? step_by_path(&walk) : step_by_session(&walk))) {
+            return false;
         }
     }
-    return ZOOKEEPER_UNFINISHED;
+    return true;
 }

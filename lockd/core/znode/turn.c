@@ -69,7 +69,7 @@ void zookeeper_begin(struct service *s)
 void zookeeper_lost(struct service *s)
 {
     znode_observe(s->state, /* observer= */ NULL);
-    s->zookeeper->listing.is_cut = true;
+    s->zookeeper->masterships_lost++;
     LIST_FOR_EACH(c, &s->zookeeper->all, struct zk_connection, all_at) {
         zk_close(s, c, "this replica is no longer the master");
     }
@@ -101,7 +101,8 @@ struct zookeeper_counts zookeeper_counts(const struct service *s)
     return (struct zookeeper_counts){.connections = z->connections.count,
                                      .outstanding = z->outstanding,
                                      .watches = z->watch_count,
-                                     .watched_paths = z->watched_paths};
+                                     .watched_paths = z->watched_paths,
+                                     .masterships_lost = z->masterships_lost};
 }
 
 /* ------------------------------------------------------------------- sweep */

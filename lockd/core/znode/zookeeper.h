@@ -96,6 +96,7 @@ struct zookeeper_counts {
     uint64_t outstanding; /* Requests without a result. */
     uint64_t watches;     /* Pairs of a connection and a path. */
     uint64_t watched_paths;
+    uint64_t masterships_lost; /* Each loss ends all connections and watches. */
 };
 
 struct zookeeper_counts zookeeper_counts(const struct service *s);
@@ -121,16 +122,11 @@ void zookeeper_list_clients(const struct service *s,
  * of a session and a path is visited twice. */
 void zookeeper_begin_listing(struct service *s, bool by_path);
 
-enum zookeeper_progress {
-    ZOOKEEPER_UNFINISHED,
-    ZOOKEEPER_COMPLETE,
-    ZOOKEEPER_CUT, /* This replica has lost the mastership, and with it all watches. */
-};
-
 typedef void zookeeper_watch_visitor(void *context, uint64_t session, struct bytes path,
                                      bool begins_group);
-enum zookeeper_progress zookeeper_continue_listing(struct service *s,
-                                                   zookeeper_watch_visitor *visit, void *context);
+
+/* False: the listing is complete. */
+bool zookeeper_continue_listing(struct service *s, zookeeper_watch_visitor *visit, void *context);
 
 /* Makes all connections count their packets from zero. */
 void zookeeper_reset_clients(struct service *s);

@@ -19,11 +19,16 @@ struct bytes zookeeper_prove_peer(const struct conn_peer *peer,
 struct bytes zookeeper_prove_auth(const struct config *config, const struct zk_request *auth,
                                   uint8_t space[ZNODE_IDENTITIES_BYTES]);
 
+/* The time for an answer grows with the connections, the watches or the znodes, unless the word is
+ * cheap.  Each other cost has a queue, so that monitoring doesn't wait for listings. */
 enum word_cost {
+    WORD_COUNTS,
+    WORD_LISTS,
+    WORD_LONG, /* Its answer comes in pieces. */
     WORD_CHEAP,
-    WORD_COSTLY, /* The time for its answer grows with the connections... */
-    WORD_LONG,   /* ...or with the watches or znodes, so that it comes in pieces. */
 };
+
+static_assert((int)WORD_CHEAP == LOOP_WORD_QUEUES, "all other costs have a queue");
 
 /* Only cheap words have arguments. */
 enum word_cost zookeeper_word_cost(const struct conn_packet *word);
@@ -32,6 +37,7 @@ enum word_cost zookeeper_word_cost(const struct conn_packet *word);
 struct word_call {
     struct loop *l;
     const struct conn_packet *packet;
+    uint64_t masterships_lost; /* When the word arrived. */
     struct loop_answer *answer;
     struct wire_buffer *out;
 };

@@ -28,21 +28,17 @@ static bool is_full(const struct word_call *call)
     return call->answer->sent + call->out->size >= LISTING_BYTES_MAX;
 }
 
-/* Call it after each piece.  True: that was the last one. */
-static bool end_piece(const struct word_call *call, enum zookeeper_progress progress)
+/* Call it after each piece. */
+static void end_piece(const struct word_call *call, bool has_more)
 {
-    const bool is_unfinished = progress == ZOOKEEPER_UNFINISHED;
     call->answer->is_unfinished = false;
     if (is_full(call)) {
         word_print(call, "The listing is cut at %d bytes.\n", LISTING_BYTES_MAX);
-    } else if (is_unfinished && call->l->stopping) {
+    } else if (has_more && call->l->stopping) {
         word_print(call, "The listing is cut because this replica is stopping.\n");
-    } else if (progress == ZOOKEEPER_CUT) {
-        word_print(call, "The listing is cut because this replica is no longer the master.\n");
     } else {
-        call->answer->is_unfinished = is_unfinished;
+        call->answer->is_unfinished = has_more;
     }
-    return !call->answer->is_unfinished;
 }
 
 /* A watch may name any bytes, which must not start a line or control a terminal. */
@@ -86,7 +82,7 @@ void word_list_clients(const struct word_call *call, bool with_sessions)
                                             .received = 1};
     zookeeper_list_clients(call->l->service, print_client, &listing);
     print_client(&listing, &caller);
-    (void)end_piece(call, ZOOKEEPER_COMPLETE);
+    end_piece(call, /* has_more= */ false);
     word_print(call, "\n");
 }
 
@@ -127,7 +123,7 @@ void word_list_sessions(const struct word_call *call)
          steps++) {
         has_more = step_through_sessions(call, space);
     }
-    (void)end_piece(call, has_more ? ZOOKEEPER_UNFINISHED : ZOOKEEPER_COMPLETE);
+    end_piece(call, has_more);
 }
 
 /* ----------------------------------------------------------------- watches */
@@ -155,10 +151,17 @@ static void print_watch(void *context, uint64_t session, struct bytes path, bool
 void word_list_watches(const struct word_call *call, bool by_path)
 {
     struct listing listing = {.call = call, .by_path = by_path};
+    struct service *service = call->l->service;
     if (!call->answer->is_unfinished) {
-        zookeeper_begin_listing(call->l->service, by_path);
+        zookeeper_begin_listing(service, by_path);
     }
-    if (end_piece(call, zookeeper_continue_listing(call->l->service, print_watch, &listing))) {
+    if (zookeeper_counts(service).masterships_lost != call->masterships_lost) {
+        word_print(call, "The listing is cut because this replica is no longer the master.\n");
+        call->answer->is_unfinished = false;
+    } else {
+        end_piece(call, zookeeper_continue_listing(service, print_watch, &listing));
+    }
+    if (!call->answer->is_unfinished) {
         word_print(call, "\n");
     }
 }

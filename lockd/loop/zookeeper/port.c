@@ -13,21 +13,20 @@
 
 /* ------------------------------------------------------------------- words */
 
-/* Sends the answer, or its next piece if `answer` is unfinished. */
-static void answer_word(struct loop *l, uint64_t client, const struct conn_packet *word,
-                        struct loop_answer *answer)
+/* Sends the answer, or its next piece if it is unfinished. */
+static void answer_word(uint64_t client, struct word_call call)
 {
     struct wire_buffer out = {.data = NULL};
-    const bool continues = answer->is_unfinished;
-    zookeeper_answer_word(&(struct word_call){l, word, answer, &out});
+    struct loop_answer *answer = call.answer;
+    call.out = &out;
+    zookeeper_answer_word(&call);
     answer->is_unfinished = answer->is_unfinished && !out.failed;
     answer->sent += out.size;
     const struct conn_output output = {
         .bytes = out.failed ? ZK_TEXT("There is no memory for the answer.\n")
                             : bytes_of(out.data, out.size),
-        .continues = continues,
         .closed = answer->is_unfinished ? NULL : "its word is answered"};
-    clients_send_packets(l->clients, client, &output);
+    clients_send_packets(call.l->clients, client, &output);
     wire_buffer_free(&out);
 }
 
@@ -35,47 +34,65 @@ static void answer_word(struct loop *l, uint64_t client, const struct conn_packe
 static void take_word(struct loop *l, uint64_t client, const struct conn_packet *packet)
 {
     const enum word_cost cost = zookeeper_word_cost(packet);
-    struct loop_words *words = cost == WORD_LONG ? &l->listings : &l->words;
     if (cost == WORD_CHEAP) {
-        answer_word(l, client, packet, &(struct loop_answer){.sent = 0});
-    } else if (words->count == LOOP_WORDS_MAX) {
+        struct loop_answer answer = {.sent = 0};
+        answer_word(client, (struct word_call){.l = l, .packet = packet, .answer = &answer});
+        return;
+    }
+    struct loop_words *words = &l->words[cost];
+    if (words->count == LOOP_WORDS_MAX) {
         const struct conn_output output = {
             .bytes = ZK_TEXT("Too many four-letter words are waiting; try again later.\n"),
             .closed = "too many words are waiting"};
         clients_send_packets(l->clients, client, &output);
-    } else {
-        struct loop_word *word = &words->ring[(words->first + words->count++) % LOOP_WORDS_MAX];
-        *word = (struct loop_word){.client = client};
-        memcpy(word->letters, packet->bytes.data, sizeof word->letters);
-        memcpy(word->address, packet->peer->address, sizeof word->address);
+        return;
     }
+    struct loop_word *word = &words->ring[(words->first + words->count++) % LOOP_WORDS_MAX];
+    *word = (struct loop_word){.client = client,
+                               .masterships_lost = zookeeper_counts(l->service).masterships_lost};
+    memcpy(word->letters, packet->bytes.data, sizeof word->letters);
+    memcpy(word->address, packet->peer->address, sizeof word->address);
+    l->words_waiting++;
 }
 
-static void answer_waiting_words(struct loop *l, struct loop_words *words)
+static void serve_first_word(struct loop *l, struct loop_words *words)
 {
-    const uint64_t until_ms = words->count == 0 ? 0 : clock_boottime_ms() + LOOP_TURN_MS;
-    while (words->count > 0 && clock_boottime_ms() < until_ms) {
-        const struct loop_word *word = &words->ring[words->first];
-        struct conn_peer peer = {.subject = ""};
-        memcpy(peer.address, word->address, sizeof peer.address);
-        const struct conn_packet packet = {.kind = CONN_WORD,
-                                           .bytes = bytes_of(word->letters, sizeof word->letters),
-                                           .peer = &peer};
-        if (!word->is_gone) {
-            answer_word(l, word->client, &packet, &words->answer);
-        }
-        if (word->is_gone || !words->answer.is_unfinished) {
-            words->answer = (struct loop_answer){.sent = 0};
-            words->first = (words->first + 1) % LOOP_WORDS_MAX;
-            words->count--;
+    const struct loop_word *word = &words->ring[words->first];
+    struct conn_peer peer = {.subject = ""};
+    memcpy(peer.address, word->address, sizeof peer.address);
+    const struct conn_packet packet = {
+        .kind = CONN_WORD, .bytes = bytes_of(word->letters, sizeof word->letters), .peer = &peer};
+    if (!word->is_gone) {
+        answer_word(word->client, (struct word_call){.l = l,
+                                                     .packet = &packet,
+                                                     .masterships_lost = word->masterships_lost,
+                                                     .answer = &words->answer});
+    }
+    if (word->is_gone || !words->answer.is_unfinished) {
+        words->answer = (struct loop_answer){.sent = 0};
+        words->first = (words->first + 1) % LOOP_WORDS_MAX;
+        words->count--;
+        l->words_waiting--;
+    }
+}
+
+/* The queues are served in round-robin order. */
+static void answer_waiting_words(struct loop *l)
+{
+    const uint64_t until_ms = l->words_waiting == 0 ? 0 : clock_boottime_ms() + LOOP_TURN_MS;
+    while (l->words_waiting > 0 && clock_boottime_ms() < until_ms) {
+        struct loop_words *words = &l->words[l->next_words];
+        l->next_words = (l->next_words + 1) % LOOP_WORD_QUEUES;
+        if (words->count > 0) {
+            serve_first_word(l, words);
         }
     }
 }
 
-/* Other words are too quickly answered to be worth the search. */
+/* Other words are answered too quickly to be worth the search. */
 void loop_forget_words(struct loop *l, uint64_t client)
 {
-    struct loop_words *words = &l->listings;
+    struct loop_words *words = &l->words[WORD_LONG];
     for (uint32_t i = 0; i < words->count; i++) {
         struct loop_word *word = &words->ring[(words->first + i) % LOOP_WORDS_MAX];
         word->is_gone = word->is_gone || word->client == client;
@@ -184,6 +201,5 @@ void loop_send_packets(struct loop *l, uint64_t now_ms, const struct zookeeper_o
         }
         clients_send_packets(l->clients, send->client, &output);
     }
-    answer_waiting_words(l, &l->words);
-    answer_waiting_words(l, &l->listings);
+    answer_waiting_words(l);
 }

@@ -225,32 +225,31 @@ void zookeeper_trace(const struct loop *l, const struct zookeeper_answer *answer
 enum {
     NEEDS_MASTER = 1, /* Without a master, the answer only reports that. */
     OPTIONAL = 2,     /* It needs "all_words". */
-    COSTLY = 4,       /* See enum word_cost for this and the next. */
-    LONG = 8,
 };
 
 static const struct word {
     const char *letters;
     void (*answer)(const struct word_call *call);
     unsigned traits;
+    enum word_cost cost;
 } words[] = {
-    {"ruok", answer_ruok, 0},
-    {"isro", answer_isro, 0},
-    {"envi", answer_envi, 0},
-    {"conf", answer_conf, 0},
-    {"srvr", answer_srvr, NEEDS_MASTER},
-    {"stat", answer_stat, NEEDS_MASTER | COSTLY},
-    {"mntr", answer_mntr, NEEDS_MASTER | COSTLY},
-    {"cons", answer_cons, NEEDS_MASTER | COSTLY},
-    {"wchs", answer_wchs, NEEDS_MASTER | COSTLY},
-    {"wchc", answer_wchc, NEEDS_MASTER | OPTIONAL | LONG},
-    {"wchp", answer_wchp, NEEDS_MASTER | OPTIONAL | LONG},
-    {"dump", word_list_sessions, NEEDS_MASTER | OPTIONAL | LONG},
-    {"dirs", answer_dirs, OPTIONAL},
-    {"srst", answer_srst, OPTIONAL},
-    {"crst", answer_crst, OPTIONAL | COSTLY},
-    {"gtmk", answer_gtmk, OPTIONAL},
-    {"stmk", answer_stmk, OPTIONAL},
+    {"ruok", answer_ruok, 0, WORD_CHEAP},
+    {"isro", answer_isro, 0, WORD_CHEAP},
+    {"envi", answer_envi, 0, WORD_CHEAP},
+    {"conf", answer_conf, 0, WORD_CHEAP},
+    {"srvr", answer_srvr, NEEDS_MASTER, WORD_CHEAP},
+    {"stat", answer_stat, NEEDS_MASTER, WORD_LISTS},
+    {"mntr", answer_mntr, NEEDS_MASTER, WORD_COUNTS},
+    {"cons", answer_cons, NEEDS_MASTER, WORD_LISTS},
+    {"wchs", answer_wchs, NEEDS_MASTER, WORD_COUNTS},
+    {"wchc", answer_wchc, NEEDS_MASTER | OPTIONAL, WORD_LONG},
+    {"wchp", answer_wchp, NEEDS_MASTER | OPTIONAL, WORD_LONG},
+    {"dump", word_list_sessions, NEEDS_MASTER | OPTIONAL, WORD_LONG},
+    {"dirs", answer_dirs, OPTIONAL, WORD_CHEAP},
+    {"srst", answer_srst, OPTIONAL, WORD_CHEAP},
+    {"crst", answer_crst, OPTIONAL, WORD_COUNTS},
+    {"gtmk", answer_gtmk, OPTIONAL, WORD_CHEAP},
+    {"stmk", answer_stmk, OPTIONAL, WORD_CHEAP},
 };
 
 static const struct word *find_word(const char *letters)
@@ -266,8 +265,7 @@ static const struct word *find_word(const char *letters)
 enum word_cost zookeeper_word_cost(const struct conn_packet *word)
 {
     const struct word *found = find_word((const char *)word->bytes.data);
-    const unsigned traits = found == NULL ? 0 : found->traits;
-    return (traits & LONG) != 0 ? WORD_LONG : (traits & COSTLY) != 0 ? WORD_COSTLY : WORD_CHEAP;
+    return found == NULL ? WORD_CHEAP : found->cost;
 }
 
 void zookeeper_answer_word(const struct word_call *call)

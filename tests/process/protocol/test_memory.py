@@ -2,6 +2,7 @@
 """A shortage of memory falls on its cause.  A sanitizer's own memory would dominate these cases."""
 
 import contextlib
+import socket
 
 from harness import znodes
 from harness import zookeeper as zk
@@ -149,6 +150,28 @@ def _():
         modest = stack.enter_context(master.connect())
         wait_for("a refusal", lambda: budget(modest, "connections")["used"] < 200)
         assert master.peak_rss_kib() <= 256 * 1024, master.peak_rss_kib()
+
+
+@case("unread listings are cut with a last line when buffers are short, and cost no session")
+def _():
+    with Cell(count=1, plain=True, zookeeper={"all_words": True}, memory_limit_mib=96) as cell, \
+            znodes.connect(cell.start()) as client:
+        for number in range(60):
+            client.call(zk.exists(f"/{number}{'x' * 16000}", watch=True))
+        client.ok(zk.create("/large", b"x" * 1_000_000))
+        readers, ends = [], []
+        for _ in range(80):
+            readers.append(zk.Connection(cell.master().zookeeper))
+            readers[-1].write(b"wchc")
+            readers[-1].socket.recv(1, socket.MSG_PEEK)
+            client.ok(zk.get_data("/large"))
+        for reader in readers:
+            with reader:
+                *paths, last = reader.rest().decode().splitlines()[1:]
+            assert all(path.endswith("x" * 16000) for path in paths)
+            assert (len(paths), last) == (60, "") or "is cut because the buffers" in last, last
+            ends.append(last)
+        assert ends[0] != "" and ends[-1] == ""
 
 
 main()

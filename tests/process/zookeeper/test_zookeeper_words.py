@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The figures and listings of the four-letter words, and the words that need "all_words"."""
 
+import contextlib
 import re
 import select
 import socket
@@ -97,28 +98,77 @@ def _():
             connection.write(b"wchp")
             answered.register(connection.socket, select.POLLIN)
         assert figures(address)["zk_watch_count"] == "60000"
-        assert len(answered.poll(0)) < len(flood) / 2, "mntr waited for the listings"
+        assert "Mode: standalone" in zk.word(address, "stat")
+        assert len(answered.poll(0)) < len(flood) / 2, "monitoring waited for the listings"
         for connection in flood:
             connection.close()
         assert zk.word(address, "wchc").count("/") == len(paths)
 
 
+def watch_long_paths(client, count):
+    """Each adds 16 kB to a listing."""
+    for number in range(count):
+        client.call(zk.exists(f"/{number}{'x' * 16000}", watch=True))
+
+
+def begin_listing(address):
+    connection = zk.Connection(address)
+    connection.write(b"wchc")
+    connection.socket.recv(1, socket.MSG_PEEK)
+    return connection
+
+
 @case("a long listing is whole for a client that reads late, sends more, or ends its input")
 def _():
     with Cell(1, zookeeper={"all_words": True}, **FIRM) as cell, connect(cell.start()) as client:
-        for number in range(500):
-            client.call(zk.exists(f"/{number}{'x' * 16000}", watch=True))
-        late, typing, ending = (zk.Connection(cell.master().zookeeper) for _ in range(3))
-        for connection in late, typing, ending:
-            connection.write(b"wchc")
-            connection.socket.recv(1, socket.MSG_PEEK)
+        address, readers = cell.master().zookeeper, []
+        for count in 16, 500:  # The first fits into the sockets' buffers.
+            watch_long_paths(client, count)
+            readers += [(count, how, begin_listing(address)) for how in ("late", "sends", "ends")]
         time.sleep(3)  # Longer than a refused client gets to read the reason.
-        typing.write(b"\n")
-        ending.socket.shutdown(socket.SHUT_WR)
-        for connection in late, typing, ending:
+        for count, how, connection in readers:
+            if how == "sends":
+                connection.write(b"\n")
+            elif how == "ends":
+                connection.socket.shutdown(socket.SHUT_WR)
+        for count, how, connection in readers:
             with connection:
                 listing = connection.rest()
-            assert listing.count(b"/") == 500 and listing.endswith(b"x\n\n"), len(listing)
+            assert listing.count(b"/") == count and listing.endswith(b"x\n\n"), (count, how)
+
+
+@case("a listing that a replica can't deliver before it stops ends with a reset")
+def _():
+    with Cell(1, zookeeper={"all_words": True}, **FIRM) as cell, connect(cell.start()) as client:
+        master = cell.master()
+        watch_long_paths(client, 500)
+        with begin_listing(master.zookeeper) as connection:
+            assert zk.word(master.zookeeper, "wchc").endswith("x\n\n")  # So the first is written.
+            master.terminate()
+            with contextlib.suppress(ConnectionResetError):
+                while connection.socket.recv(1 << 20):
+                    pass
+                raise AssertionError("the connection ended as if the listing were whole")
+
+
+@case("listings that wait at a master don't appear empty when it is deposed")
+def _():
+    with Cell(zookeeper={"all_words": True}, **FIRM) as cell, connect(cell.start()) as client:
+        for first in range(0, 100000, 10000):
+            client.ok(zk.set_watches(0, missing=[f"/{first + n}" for n in range(10000)]))
+        readers = [zk.Connection(cell.master().zookeeper) for _ in range(300)]
+        for connection in readers:
+            connection.write(b"wchp")
+        readers[9].socket.recv(1, socket.MSG_PEEK)
+        assert cell.transfer().returncode == 0
+        whole = 0
+        for connection in readers:
+            with connection:
+                listing = connection.rest()
+            whole += listing.count(b"/") == 100000
+            assert listing.count(b"/") == 100000 or re.search(
+                rb"(no longer the master\.\n|not currently serving requests)\n$", listing[-100:])
+        assert whole < len(readers)
 
 
 @case("srst and crst reset their counts, and stmk sets the mask that gtmk shows")

@@ -3,7 +3,6 @@
  * Listings of watches and ephemeral znodes take bounded steps, and stay right while clients change
  * what they list.
  */
-#include "lockd/core/znode/hooks.h"
 #include "paxos/base/rng.h"
 #include "tests/unit/lockd/core/zookeeping.h"
 
@@ -117,7 +116,7 @@ static void run_model(uint64_t seed)
 
     uint32_t pauses = 0;
     zookeeper_begin_listing(m->cell->s, m->by_path);
-    for (; zookeeper_continue_listing(m->cell->s, visit, m) == ZOOKEEPER_UNFINISHED; pauses++) {
+    for (; zookeeper_continue_listing(m->cell->s, visit, m); pauses++) {
         assert_in_range(m->visits, 0, VISITS_MAX);
         m->visits = 0;
         change_watches(m, &rng);
@@ -148,7 +147,7 @@ static void count_visit(void *count, uint64_t session, struct bytes path, bool b
     ++*(uint32_t *)count;
 }
 
-static void test_listing_begins_again_and_ends_with_the_mastership(void **state)
+static void test_each_listing_shows_the_watch_again(void **state)
 {
     (void)state;
     struct cell *cell = cell_start(WATCHES_MAX);
@@ -156,15 +155,11 @@ static void test_listing_begins_again_and_ends_with_the_mastership(void **state)
     settle(cell);
     expect_reply(&cell->clients[1], ZK_NO_NODE);
     uint32_t count = 0;
-    for (uint32_t i = 1; i <= 2; i++) {
-        zookeeper_begin_listing(cell->s, /* by_path= */ i == 2);
-        assert_int_equal(zookeeper_continue_listing(cell->s, count_visit, &count),
-                         ZOOKEEPER_COMPLETE);
+    for (uint32_t i = 1; i <= 4; i++) {
+        zookeeper_begin_listing(cell->s, /* by_path= */ i > 2);
+        assert_false(zookeeper_continue_listing(cell->s, count_visit, &count));
         assert_int_equal(count, i);
     }
-    zookeeper_begin_listing(cell->s, /* by_path= */ false);
-    zookeeper_lost(cell->s);
-    assert_int_equal(zookeeper_continue_listing(cell->s, count_visit, &count), ZOOKEEPER_CUT);
     cell_free(cell);
 }
 
@@ -198,7 +193,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_watches_are_listed_once_while_they_change),
-        cmocka_unit_test(test_listing_begins_again_and_ends_with_the_mastership),
+        cmocka_unit_test(test_each_listing_shows_the_watch_again),
         cmocka_unit_test(test_ephemerals_are_listed_once_while_they_change),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
