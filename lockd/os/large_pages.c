@@ -9,6 +9,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 enum {
@@ -33,6 +34,15 @@ static bool grow_in_steps_of(int bytes)
     (void)bytes;
     return false;
 #endif
+}
+
+/* Such a limit counts the untouched part of a step too, in the heap and in each thread's arena, and
+ * malloc() fails if a whole step doesn't fit. */
+static bool is_address_space_limited(void)
+{
+    struct rlimit data, all;
+    return getrlimit(RLIMIT_DATA, &data) != 0 || data.rlim_cur != RLIM_INFINITY ||
+           getrlimit(RLIMIT_AS, &all) != 0 || all.rlim_cur != RLIM_INFINITY;
 }
 
 void large_pages_trim_heap(void)
@@ -69,7 +79,7 @@ void large_pages_grow_heap(void)
     if (refused || end - done < (is_large ? PAGE_BYTES : LARGE_BYTES)) {
         return;
     }
-    is_large = is_large || grow_in_steps_of(STEP_BYTES);
+    is_large = is_large || (!is_address_space_limited() && grow_in_steps_of(STEP_BYTES));
     refused = !is_large;
     const uintptr_t from = (done + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
     const uintptr_t to = end / PAGE_BYTES * PAGE_BYTES;

@@ -16,7 +16,7 @@
 #define LOCKD_OS_LARGE_PAGES_H
 
 /* Call this often while the state grows.  It is cheap.  Does nothing if the operator has set
- * GLIBC_TUNABLES. */
+ * GLIBC_TUNABLES, or has limited the size of the data or of the address space. */
 void large_pages_grow_heap(void);
 
 /* Returns free memory to the kernel, which takes long if there is much. */

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -85,6 +86,23 @@ static int grow(void)
     return mib_of("AnonHugePages:");
 }
 
+/* Returns 0 if nearly all of a limit on the data can be allocated. */
+static int grow_to_a_limit(void)
+{
+    enum { LIMIT = 240 * 1024 * 1024 };
+    if (setrlimit(RLIMIT_DATA, &(struct rlimit){LIMIT, LIMIT}) != 0) {
+        return 2;
+    }
+    for (int allocated = 0; allocated < LIMIT - SMALL_HEAP; allocated += BLOCK + 8) {
+        large_pages_grow_heap();
+        char *volatile block = malloc(BLOCK);
+        if (block == NULL) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 /* Leaves free memory below and above one block, which it returns. */
 static void *peak(void *unused)
 {
@@ -139,11 +157,21 @@ static void a_small_heap_returns_what_a_peak_has_left(void **state)
     assert_in_range(in_child(peak_and_trim, ""), 18, 32);
 }
 
+static void a_limit_on_the_data_can_be_used_up(void **state)
+{
+    (void)state;
+    if (!has_usual_heap()) {
+        skip();
+    }
+    assert_int_equal(in_child(grow_to_a_limit, /* tunables= */ NULL), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_large_heap_gets_large_pages),
         cmocka_unit_test(a_small_heap_returns_what_a_peak_has_left),
+        cmocka_unit_test(a_limit_on_the_data_can_be_used_up),
     };
     return cmocka_run_group_tests_name("heap", tests, NULL, NULL);
 }
