@@ -92,6 +92,9 @@ uint64_t clients_count(const struct clients *all);
 /* While `is_full`, the present number of connections acts as clients_max. */
 void clients_set_full(struct clients *all, bool is_full);
 
+/* Closes some of the user's newest connections, but never all. */
+void clients_shed(struct clients *all, struct bytes user);
+
 /* Limits the buffers of all connections to half of the replica's free memory. */
 void clients_fit_buffers(struct clients *all, uint64_t free_bytes);
 

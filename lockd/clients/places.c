@@ -28,6 +28,8 @@ enum {
     RESERVE = CONN_LOCAL_SPARE / 2, /* The local socket keeps the other half. */
     CANDIDATES = 15,                /* The top of the heap of users. */
     DISPLACED_MAX = 2,              /* A forwarded client needs two places. */
+    SHED_DIVISOR = 8,               /* clients_shed() closes this part of a user's connections... */
+    SHED_MAX = 256,                 /* ...but no more for each worker. */
     /* A connection of the ZooKeeper port's largest host, or of a principal without any right,
      * counts as so many.  That host thus keeps a fifth of the places against a native user. */
     ZOOKEEPER_WEIGHT = 4,
@@ -189,9 +191,9 @@ static struct share *find_loser(struct clients *all, const struct place *newcome
     return loser == NULL && largest_host->amount > host->amount ? largest_host : loser;
 }
 
-static void displace(struct clients *all, struct share *loser)
+/* `reason` is a constant. */
+static void displace(struct clients *all, struct share *loser, const char *reason)
 {
-    static const char reason[] = "too many connections, and its user or host has the most";
     struct place *p = place_of(all, share_number(share_largest_leaf(loser)));
     const char *principal = clients_principal(all, p->client);
     const bool logged = recent_was_logged(&all->displaced, clock_boottime_ms(), principal, p->host);
@@ -215,13 +217,25 @@ void place_decide(struct clients *all, uint64_t client, int excess)
     const int wanted = granted ? 0 : excess < DISPLACED_MAX ? excess : DISPLACED_MAX;
     struct share *loser = NULL;
     for (int i = 0; i < wanted && (loser = find_loser(all, p)) != NULL; i++) {
-        displace(all, loser);
+        displace(all, loser, "too many connections, and its user or host has the most");
         granted = true;
     }
     if (!granted && !had_place) {
         uncount(all, p);
     }
     clients_place(all, client, granted);
+}
+
+void clients_shed(struct clients *all, struct bytes user)
+{
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        const struct shares *shares = &all->workers[i].shares;
+        struct share *share = share_find(shares, &shares->whole, user);
+        const uint64_t count = min_of(share_amount(share) / SHED_DIVISOR, SHED_MAX);
+        for (uint64_t closed = 0; closed < count; closed++) {
+            displace(all, share, "memory is short, and the connections of its user take the most");
+        }
+    }
 }
 
 /* ------------------------------------------------------------------- report */
@@ -286,7 +300,8 @@ void clients_fit_buffers(struct clients *all, uint64_t free_bytes)
 {
     const uint64_t bytes = budget_fit(all->config->buffered_max, free_bytes / 2);
     for (uint32_t i = 0; i < all->workers_count; i++) {
-        conns_set_buffered_max(all->workers[i].conns, bytes / all->workers_count);
+        conns_set_buffered_max(all->workers[i].conns,
+                               max_of(bytes / all->workers_count, CONN_BUFFERED_MIN));
     }
 }
 

@@ -45,6 +45,9 @@ void service_set_reserve(struct service *s, uint64_t bytes);
  * of this replica's shortage of memory, so that it should accept no more connections. */
 bool service_set_connections(struct service *s, struct bytes principal, uint64_t bytes);
 
+/* Should this replica also close some connections of that user? */
+bool service_has_too_many_connections(const struct service *s);
+
 /* May the client learn the names of other users?  `identified`: as in a request. */
 bool service_shows_users(const struct service *s, struct bytes principal, bool identified);
 

@@ -106,6 +106,22 @@ bool service_set_connections(struct service *s, struct bytes principal, uint64_t
     return shortage_is_caused_by(s, bytes);
 }
 
+/* The master can refuse the writes of the right user instead, and the cell doesn't wait for a read
+ * replica's memory.  So these two close connections only when little is left. */
+bool service_has_too_many_connections(const struct service *s)
+{
+    if ((s->shortages & PAXOS_MEMORY_LOW) == 0 ||
+        s->connections.bytes < max_of(4 * s->negligible, SMALL_LOCAL_MAX)) {
+        return false;
+    }
+    struct paxos_status status;
+    paxos_status(s->paxos, s->now_ms, &status);
+    const struct memory_use use = service_memory_use(s);
+    return bytes_equal(use.largest, connections_user(s)) &&
+           s->connections.bytes >= use.largest_bytes / 2 &&
+           ((s->shortages & PAXOS_MEMORY_CRITICAL) != 0 || (s->epoch == 0 && !status.read_replica));
+}
+
 struct verdict {
     unsigned shortages;
     bool is_alone;           /* There is no other user. */

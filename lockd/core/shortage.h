@@ -13,8 +13,9 @@
  *
  * Watches, cached names and connections take memory only on one replica.  They count for their user
  * while that replica is short itself, and can't grow then if they are the cause.  The master can't
- * see every cause, such as a follower's connections.  So a user with less than a sixteenth of the
- * reserve is never refused for its size, even if it is the largest.
+ * see a follower's connections, so the follower closes some if their user is the largest.  Other
+ * causes are unknown to it too.  So a user with less than a sixteenth of the reserve is never
+ * refused for its size, even if it is the largest.
  */
 #ifndef LOCKD_CORE_SHORTAGE_H
 #define LOCKD_CORE_SHORTAGE_H

@@ -112,6 +112,9 @@ void loop_check_memory(struct loop *l, uint64_t now_ms)
     bool is_zookeeper;
     struct bytes user;
     const uint64_t bytes = clients_largest_memory(l->clients, &user, &is_zookeeper);
-    user = is_zookeeper ? ZNODE_PRINCIPAL : user;
-    clients_set_full(l->clients, service_set_connections(l->service, user, bytes));
+    const struct bytes principal = is_zookeeper ? ZNODE_PRINCIPAL : user;
+    clients_set_full(l->clients, service_set_connections(l->service, principal, bytes));
+    if (service_has_too_many_connections(l->service)) {
+        clients_shed(l->clients, user);
+    }
 }

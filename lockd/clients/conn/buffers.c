@@ -4,8 +4,9 @@
  *
  * A connection that needs a large buffer beyond buffered_max may overdraw that by a quarter.  At
  * the end of the turn, the connections of the user that has buffered the most are closed instead.
- * Before that, the unread answers to four-letter words are cut, because no session depends on them.
- * Shares are computed only then, so ordinary traffic doesn't pay for them.
+ * Before that, unused room is freed, and the unread answers to four-letter words are cut, because
+ * no session depends on them.  Shares are computed only then, so ordinary traffic doesn't pay for
+ * them.
  */
 #include "lockd/clients/conn/forward.h"
 
@@ -13,6 +14,7 @@
 #include "paxos/base/hash.h"
 #include "paxos/base/shares.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 void conn_set_user(struct conn *c, const char *principal)
@@ -40,32 +42,114 @@ bool conn_may_overdraw(const struct conn *c)
     return !c->stranger && all->buffered <= all->overdraft_max;
 }
 
-void conns_overdraw_for_word(struct conns *all)
+void conns_note_growth(struct conns *all)
 {
     if (all->buffered > all->buffered_max) {
         all->overdraft_max = all->buffered + all->buffered_max / 4;
     }
 }
 
-static void count_buffers(struct conns *all, struct shares *sizes)
+/* A little output that only waits for this turn's sends may have borrowed a large buffer. */
+static size_t size_of_buffers(const struct conn *c)
 {
-    LIST_FOR_EACH(c, &all->open, struct conn, open_at) {
-        const size_t size = c->in_capacity + c->out.capacity + c->shared_unsent;
-        const bool has_client = c->forward != NULL && c->forward->client != NULL;
-        const struct conn *owner = has_client ? c->forward->client : c;
-        if (c->in_size + conn_unsent(c) > CONN_SMALL_BUFFER) {
-            struct share *user = share_make_numbered(sizes, &sizes->whole, owner->user);
-            struct share *host = share_make_numbered(sizes, user, owner->host);
-            share_add(share_make_numbered(sizes, host, c->number), size);
-        }
-    }
+    const bool keeps_output = conn_unsent(c) > CONN_SMALL_BUFFER || ev_is_active(&c->writer);
+    return c->in_capacity + (keeps_output ? c->out.capacity + c->shared_unsent : 0);
 }
 
-/* The oldest come first. */
-static void cut_words(struct conns *all, uint64_t goal)
+/* A share for each connection would take too long when there are thousands. */
+struct candidate {
+    uintptr_t host; /* The address of its share. */
+    size_t size;
+    struct conn *conn; /* NULL: it has been closed. */
+};
+
+/* By host, and then the fullest first. */
+static int compare_candidates(const void *left, const void *right)
+{
+    const struct candidate *a = left, *b = right;
+    if (a->host != b->host) {
+        return a->host < b->host ? -1 : 1;
+    }
+    return (a->size < b->size) - (a->size > b->size);
+}
+
+/* Adds the buffers to `sizes` by user and host.  Returns the number of candidates. */
+static size_t count_buffers(struct conns *all, struct shares *sizes, struct candidate *candidates)
+{
+    size_t count = 0;
+    LIST_FOR_EACH(c, &all->open, struct conn, open_at) {
+        const size_t size = size_of_buffers(c);
+        if (size > CONN_TINY_BUFFER) {
+            const bool has_client = c->forward != NULL && c->forward->client != NULL;
+            const struct conn *owner = has_client ? c->forward->client : c;
+            struct share *user = share_make_numbered(sizes, &sizes->whole, owner->user);
+            struct share *host = share_make_numbered(sizes, user, owner->host);
+            share_add(host, size);
+            candidates[count++] = (struct candidate){(uintptr_t)host, size, c};
+        }
+    }
+    qsort(candidates, count, sizeof *candidates, compare_candidates);
+    return count;
+}
+
+/* The host must have an open connection left. */
+static struct candidate *find_fullest(struct candidate *candidates, size_t count, uintptr_t host)
+{
+    size_t low = 0, high = count;
+    while (low < high) {
+        const size_t middle = low + (high - low) / 2;
+        const struct candidate *at = &candidates[middle];
+        if (at->host < host || (at->host == host && at->conn == NULL)) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return &candidates[low];
+}
+
+static void close_fullest(struct conns *all, uint64_t goal)
+{
+    struct shares sizes = {.allocator = MEMORY_ALLOCATOR};
+    const size_t bytes = (all->table.count + 1) * sizeof(struct candidate);
+    struct candidate *candidates = MEMORY_ALLOCATOR.allocate(/* context= */ NULL, bytes);
+    const size_t count = count_buffers(all, &sizes, candidates);
+    /* Tiny buffers alone may exceed the limit, and mustn't cost every other connection. */
+    while (all->buffered > goal && sizes.whole.amount > goal / 2) {
+        struct share *host = share_largest_leaf(&sizes.whole);
+        struct candidate *fullest = find_fullest(candidates, count, (uintptr_t)host);
+        conn_kill(fullest->conn, "the buffers of all connections are full");
+        fullest->conn = NULL;
+        (void)share_subtract(&sizes, host, fullest->size);
+    }
+    free(candidates);
+    shares_clear(&sizes);
+}
+
+/* realloc() would leave the rest where it is, between holes that no large buffer fits into. */
+static void trim_input(struct conn *c)
+{
+    if (c->in_size > c->in_capacity / 2) {
+        return;
+    }
+    char *in = c->in_size == 0 ? NULL : malloc(c->in_size);
+    if (in != NULL) {
+        memcpy(in, c->in, c->in_size);
+    } else if (c->in_size > 0) {
+        return;
+    }
+    free(c->in);
+    c->all->buffered -= c->in_capacity - c->in_size;
+    c->in = in;
+    c->in_capacity = c->in_size;
+}
+
+/* The oldest connections come first. */
+static void free_what_is_cheap(struct conns *all, uint64_t goal)
 {
     LIST_FOR_EACH(c, &all->open, struct conn, open_at) {
         if (all->buffered > goal) {
+            trim_input(c);
             conn_word_cut(c);
         }
     }
@@ -75,7 +159,6 @@ void conns_shed_buffers(struct conns *all)
 {
     /* Somewhat more than necessary, so that the next turn needn't count again. */
     const uint64_t limit = all->buffered_max, goal = limit - limit / 8;
-    struct shares sizes = {.allocator = MEMORY_ALLOCATOR};
     all->overdraft_max = 0;
     while (all->spares_count > 0) {
         struct wire_buffer *unused = &all->spares[--all->spares_count];
@@ -84,15 +167,9 @@ void conns_shed_buffers(struct conns *all)
         wire_buffer_free(unused);
     }
     if (all->buffered > limit) {
-        cut_words(all, goal);
+        free_what_is_cheap(all, goal);
     }
     if (all->buffered > limit) {
-        count_buffers(all, &sizes);
+        close_fullest(all, goal);
     }
-    while (all->buffered > goal && sizes.whole.amount > 0) {
-        struct share *largest = share_largest_leaf(&sizes.whole);
-        conns_close(all, share_number(largest), "the buffers of all connections are full");
-        (void)share_subtract(&sizes, largest, largest->amount);
-    }
-    shares_clear(&sizes);
 }

@@ -87,6 +87,9 @@ enum {
     CONN_REPLY_ASSUMED = 16 * 1024, /* Assumed size of a large reply until there is one. */
     CONN_EVENTS_PAUSE = 128 * 1024, /* Unsent bytes above which events are held back. */
     CONN_SMALL_BUFFER = 16 * 1024,  /* Larger input buffers are freed when empty. */
+    CONN_TINY_BUFFER = 1024,        /* No connection is closed for buffers of this size. */
+    /* A worker may always buffer this much, which is enough for one client that reads promptly. */
+    CONN_BUFFERED_MIN = 2 * 1024 * 1024,
     CONN_LINGER_MS = 2000,          /* Time for a refused client to read the reason. */
     /* Descriptors that clients can't use: an eighth of all, but within these two limits, and at
      * most half.  An idle replica uses 25 to 45; HTTP and other cells add up to 32 each. */

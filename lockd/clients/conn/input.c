@@ -193,6 +193,9 @@ bool conn_reserve_input(struct conn *c, size_t capacity)
     c->all->buffered += capacity - c->in_capacity;
     c->in = in;
     c->in_capacity = capacity;
+    if (capacity > CONN_TINY_BUFFER && capacity <= CONN_SMALL_BUFFER) {
+        conns_note_growth(c->all);
+    }
     return true;
 }
 

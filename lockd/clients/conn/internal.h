@@ -255,8 +255,8 @@ void conn_set_host(struct conn *c, const char *address);
 /* Call it when the connection needs more than the buffers have left.  False: close it. */
 bool conn_may_overdraw(const struct conn *c);
 
-/* Call it when the answer to a word has grown.  That leaves the others their whole overdraft. */
-void conns_overdraw_for_word(struct conns *all);
+/* Call it instead when a buffer has grown that isn't refused: a small one, or a word's answer. */
+void conns_note_growth(struct conns *all);
 void conns_shed_buffers(struct conns *all); /* At the end of a turn, after an overdraft. */
 
 /* conn.c */

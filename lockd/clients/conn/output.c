@@ -278,6 +278,9 @@ static void on_sent(struct conn *c, ssize_t sent, uint64_t now_ms)
         on_output_empty(c, now_ms);
     } else {
         compact_output(c);
+        if (!ev_is_active(&c->writer)) {
+            conns_note_growth(c->all);
+        }
         ev_io_start(c->all->loop, &c->writer);
     }
 }

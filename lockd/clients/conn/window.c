@@ -26,6 +26,7 @@ enum {
     AHEAD_MS = 25,             /* An overdue connection is read this far beyond its deadline. */
     BEHIND_MS = 1000,          /* It never has to make up for more than this. */
     DEEP_BYTES = 64 * 1024,    /* Unread input that is more than a session of liblockd sends. */
+    REPLY_ROOM = 1024 * 1024,  /* The largest file, encoded, in a buffer that has just doubled. */
     RECEIVE_BYTES = 64 * 1024, /* The receive buffer for each RECEIVE_US of the round trip. */
     RECEIVE_US = 2000,
     RECEIVE_BYTES_MAX = 512 * 1024,
@@ -58,10 +59,13 @@ static bool is_full(const struct conn *c)
 
 /* Expected large replies count as unsent output.  Otherwise requests_max large files could be
  * sent before it shows that the client doesn't read.  Replies to writes don't count.  They are
- * small and may wait for a disk, and KeepAlives must not wait for them. */
+ * small and may wait for a disk, and KeepAlives must not wait for them.  The expectation may be far
+ * too low, so a reader also takes no more than would fit into the buffers at the largest size. */
 static bool has_room_for_replies(const struct conn *c)
 {
-    return conn_unsent(c) + c->tags.large * c->reply_bytes < CONN_OUTPUT_PAUSE;
+    const bool may_overflow = (uint64_t)c->tags.large * REPLY_ROOM >= c->all->buffered_max &&
+                              c->tags.command_bytes == 0;
+    return !may_overflow && conn_unsent(c) + c->tags.large * c->reply_bytes < CONN_OUTPUT_PAUSE;
 }
 
 bool conn_takes_requests(const struct conn *c)

@@ -2,12 +2,13 @@
 """A shortage of memory falls on its cause.  A sanitizer's own memory would dominate these cases."""
 
 import contextlib
+import json
 import socket
 
 from harness import znodes
 from harness import zookeeper as zk
 from harness.budgets import budget, is_open, native
-from harness.cell import Cell
+from harness.cell import FIRM, Cell
 from harness.rpc import Closed, RpcError
 from harness.tap import Skip, case, main, wait_for
 
@@ -21,13 +22,21 @@ def send_all(connection, method, requests):
             connection.answer()
 
 
-def start_with_little_memory(cell):
-    replica = cell.start()
+def leave_little_memory(replica):
     limit_mib = replica.rss_kib() // 1024 + 24
     replica.terminate()
     replica.write_config(memory_limit_mib=limit_mib)
     replica.start()
+
+
+def start_with_little_memory(cell):
+    leave_little_memory(cell.start())
     return cell.master()
+
+
+def may_write(connection):
+    with contextlib.suppress(RpcError):
+        return connection.call("node.put", name="/ls/local/f", content="")
 
 
 @case("ZooKeeper's watches that fill the memory cost their connection, and no native write")
@@ -55,6 +64,43 @@ def _():
         with master.connect() as modest:
             modest.call("node.put", name="/ls/local/f", content="")
         assert "the principal leaky" in cell.admin("health").stdout.decode()
+
+
+@case("a follower closes the connections that fill its memory, so that other users can write",
+      seconds=120)
+def _():
+    with Cell(principals=("leaky",), idle_deadline_ms=600_000, **FIRM) as cell, \
+            contextlib.ExitStack() as stack:
+        master = cell.start()
+        if cell.plain:
+            raise Skip("plain connections need little memory")
+        follower = cell.followers()[0]
+        leave_little_memory(follower)
+        modest = stack.enter_context(master.connect())
+        for number in range(10):
+            modest.call("node.put", name=f"/ls/local/{number}", content="x" * 100_000)
+        cell.wait_settled()
+        for _ in range(900):
+            with contextlib.suppress(Closed, OSError, RpcError):
+                stack.enter_context(follower.connect(principal="leaky")).call("cell.status")
+            if "memory.low" in follower.log():
+                break
+        assert "memory.low" in follower.log()
+        wait_for("the end of the shortage", lambda: "memory.enough" in follower.log(), 30)
+        wait_for("a write", lambda: may_write(modest), 20)
+
+
+@case("a burst of large reads is answered although each thread has few buffers")
+def _():
+    with Cell(count=1, io_threads=8, memory_limit_mib=64) as cell:
+        master = cell.start()
+        with master.connect() as writer:
+            writer.call("node.put", name="/ls/local/f", content="x" * 262_144)
+        with master.connect() as reader:
+            reader.send(b"".join(json.dumps(
+                {"jsonrpc": "2.0", "id": n, "method": "node.get", "params": {"name": "/ls/local/f"}}
+            ).encode() + b"\n" for n in range(64)))
+            assert all("result" in reader.answer() for _ in range(64))
 
 
 @case("watches that fill the memory are refused, and others can still watch and write")
@@ -124,12 +170,7 @@ def _():
         for start in range(0, first, 100):
             connection.call("node.txn", then=[{"op": "delete", "name": f"/ls/local/{n}"}
                                               for n in range(start, start + 100) if n % 5])
-
-        def writes():
-            with contextlib.suppress(RpcError):
-                return connection.call("node.put", name="/ls/local/f", content="")
-
-        wait_for("a write", writes, 20)
+        wait_for("a write", lambda: may_write(connection), 20)
 
 
 @case("unread replies and a large read stay within the memory that a full replica has left",
