@@ -202,6 +202,7 @@ void loop_check_builds(struct loop *l);
 
 /* Call in each turn. */
 void loop_check_memory(struct loop *l, uint64_t now_ms);
+void loop_count_entries(struct loop *l, const struct store_batch *batch); /* Hastens that check. */
 
 /* Sends messages, events and replies, queues batches and reads, and calls loop_log(). */
 void loop_act(struct loop *l, uint64_t now_ms, const struct service_output *output);

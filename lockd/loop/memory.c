@@ -71,6 +71,14 @@ static uint64_t holes_of(struct loop *l, uint64_t state, uint64_t free_bytes)
     return shrunk - min_of(shrunk, returned);
 }
 
+/* Overwriting a file doesn't enlarge the state, but its entry waits for the disk and the peers. */
+void loop_count_entries(struct loop *l, const struct store_batch *batch)
+{
+    for (uint32_t i = 0; i < batch->entries_count; i++) {
+        l->memory_next -= min_of(l->memory_next, batch->entries[i].value.data.size);
+    }
+}
+
 void loop_check_memory(struct loop *l, uint64_t now_ms)
 {
     const struct lease_counts counts = lease_counts(service_state(l->service));

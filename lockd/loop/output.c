@@ -100,6 +100,7 @@ void loop_act(struct loop *l, uint64_t now_ms, const struct service_output *out)
     peers_flush(l->peers);
     if (out->store != NULL) {
         writer_put(l->writer, out->store);
+        loop_count_entries(l, out->store);
         loop_poll_for(l, out->store);
     }
     if (out->relays_count > 0) {
