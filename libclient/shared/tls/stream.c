@@ -306,6 +306,11 @@ bool tls_may_free_buffers(unsigned long version)
     return major > 3 || minor > 3 || (version >> 4 & 0xff) >= first_patch[minor];
 }
 
+bool tls_stream_holds_input(const struct tls_stream *stream)
+{
+    return SSL_has_pending(stream->ssl) == 1;
+}
+
 void tls_stream_trim(struct tls_stream *stream)
 {
     if (tls_may_free_buffers(OpenSSL_version_num())) {

@@ -241,6 +241,9 @@ void tls_stream_end(struct tls_stream *stream);
 const void *tls_stream_output(const struct tls_stream *stream, size_t *ret_size);
 void tls_stream_sent(struct tls_stream *stream, size_t size); /* Removes the first `size`. */
 
+/* Has it received only a part of a record? */
+bool tls_stream_holds_input(const struct tls_stream *stream);
+
 /* Frees about 35 KiB of buffers until the stream is used again. */
 void tls_stream_trim(struct tls_stream *stream);
 

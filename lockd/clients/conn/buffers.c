@@ -17,6 +17,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+enum { SHED_TURN = 2 * CONN_CLOSES_TURN }; /* Connections that one turn ends. */
+
 void conn_set_user(struct conn *c, const char *principal)
 {
     c->user = hash64(principal, strlen(principal));
@@ -42,9 +44,10 @@ bool conn_may_overdraw(const struct conn *c)
     return !c->stranger && all->buffered <= all->overdraft_max;
 }
 
-void conns_note_growth(struct conns *all)
+void conns_note_growth(struct conns *all, size_t bytes)
 {
     if (all->buffered > all->buffered_max) {
+        all->overdrawn += bytes;
         all->overdraft_max = all->buffered + all->buffered_max / 4;
     }
 }
@@ -53,7 +56,8 @@ void conns_note_growth(struct conns *all)
 static size_t size_of_buffers(const struct conn *c)
 {
     const bool keeps_output = conn_unsent(c) > CONN_SMALL_BUFFER || ev_is_active(&c->writer);
-    return c->in_capacity + (keeps_output ? c->out.capacity + c->shared_unsent : 0);
+    return c->in_capacity + c->record_bytes +
+           (keeps_output ? c->out.capacity + c->shared_unsent : 0);
 }
 
 /* A share for each connection would take too long when there are thousands. */
@@ -108,14 +112,16 @@ static struct candidate *find_fullest(struct candidate *candidates, size_t count
     return &candidates[low];
 }
 
-static void close_fullest(struct conns *all, uint64_t goal)
+/* False: the turn has no time for the rest. */
+static bool close_fullest(struct conns *all, uint64_t goal)
 {
     struct shares sizes = {.allocator = MEMORY_ALLOCATOR};
     const size_t bytes = (all->table.count + 1) * sizeof(struct candidate);
     struct candidate *candidates = MEMORY_ALLOCATOR.allocate(/* context= */ NULL, bytes);
     const size_t count = count_buffers(all, &sizes, candidates);
+    uint32_t closed = 0;
     /* Tiny buffers alone may exceed the limit, and mustn't cost every other connection. */
-    while (all->buffered > goal && sizes.whole.amount > goal / 2) {
+    for (; closed < SHED_TURN && all->buffered > goal && sizes.whole.amount > goal / 2; closed++) {
         struct share *host = share_largest_leaf(&sizes.whole);
         struct candidate *fullest = find_fullest(candidates, count, (uintptr_t)host);
         conn_kill(fullest->conn, "the buffers of all connections are full");
@@ -124,6 +130,7 @@ static void close_fullest(struct conns *all, uint64_t goal)
     }
     free(candidates);
     shares_clear(&sizes);
+    return closed < SHED_TURN;
 }
 
 /* realloc() would leave the rest where it is, between holes that no large buffer fits into. */
@@ -159,7 +166,7 @@ void conns_shed_buffers(struct conns *all)
 {
     /* Somewhat more than necessary, so that the next turn needn't count again. */
     const uint64_t limit = all->buffered_max, goal = limit - limit / 8;
-    all->overdraft_max = 0;
+    all->overdraft_max = all->overdrawn = 0;
     while (all->spares_count > 0) {
         struct wire_buffer *unused = &all->spares[--all->spares_count];
         all->buffered -= unused->capacity;
@@ -169,7 +176,7 @@ void conns_shed_buffers(struct conns *all)
     if (all->buffered > limit) {
         free_what_is_cheap(all, goal);
     }
-    if (all->buffered > limit) {
-        close_fullest(all, goal);
+    if (all->buffered > limit && !close_fullest(all, goal)) {
+        conns_note_growth(all, limit); /* So the next turn reads little, and continues. */
     }
 }

@@ -194,7 +194,7 @@ bool conn_reserve_input(struct conn *c, size_t capacity)
     c->in = in;
     c->in_capacity = capacity;
     if (capacity > CONN_TINY_BUFFER && capacity <= CONN_SMALL_BUFFER) {
-        conns_note_growth(c->all);
+        conns_note_growth(c->all, capacity);
     }
     return true;
 }

@@ -106,6 +106,7 @@ struct conn {
     struct handshake_step *step;        /* Not NULL: only another thread may use `tls`. */
     int64_t admitted_until_s;        /* The Unix time at which a certificate expires. */
     size_t sealed;                   /* Unsent bytes of the stream's output. */
+    size_t record_bytes;             /* Its buffer for an unfinished record; 0: there is none. */
     bool dirty, held, no_request; /* Whether it is in these lists. */
     bool queued, awaited;         /* The same for conns.shaking and conns.awaited. */
     bool ready;                   /* In conns.ready: will be read next. */
@@ -161,6 +162,7 @@ struct conns {
     struct list asking;          /* For conns_ask_for_places(). */
     uint32_t spare_count, spare_max;
     uint64_t overdraft_max; /* For `buffered` in this turn; 0: no connection has overdrawn. */
+    uint64_t overdrawn;     /* By conns_note_growth().  If that is much, the turn stops reading. */
     /* Handshakes: with input that waits for its turn; and those that wait for their clients,
      * oldest first. */
     struct list shaking, awaited;
@@ -256,7 +258,7 @@ void conn_set_host(struct conn *c, const char *address);
 bool conn_may_overdraw(const struct conn *c);
 
 /* Call it instead when a buffer has grown that isn't refused: a small one, or a word's answer. */
-void conns_note_growth(struct conns *all);
+void conns_note_growth(struct conns *all, size_t bytes);
 void conns_shed_buffers(struct conns *all); /* At the end of a turn, after an overdraft. */
 
 /* conn.c */

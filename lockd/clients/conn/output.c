@@ -279,7 +279,7 @@ static void on_sent(struct conn *c, ssize_t sent, uint64_t now_ms)
     } else {
         compact_output(c);
         if (!ev_is_active(&c->writer)) {
-            conns_note_growth(c->all);
+            conns_note_growth(c->all, c->out.capacity);
         }
         ev_io_start(c->all->loop, &c->writer);
     }

@@ -33,7 +33,7 @@ static uint64_t turn_ms(const struct conns *all)
 
 bool conns_turn_is_over(const struct conns *all)
 {
-    return turn_ms(all) >= CONN_TURN_MS;
+    return turn_ms(all) >= CONN_TURN_MS || all->overdrawn > all->buffered_max / 8;
 }
 
 /* True if no time is left even for connections with little input. */

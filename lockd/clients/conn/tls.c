@@ -118,8 +118,20 @@ void conn_tls_connect(struct conn *c, const char *uri, struct tls_ticket *ticket
     await_client(c);
 }
 
+/* An unfinished record is input like an unfinished line. */
+static void count_record(struct conn *c, bool is_held)
+{
+    const size_t before = c->record_bytes;
+    c->record_bytes = is_held ? TLS_HELD_MAX : 0;
+    c->all->buffered += c->record_bytes - before;
+    if (c->record_bytes > before) {
+        conns_note_growth(c->all, c->record_bytes);
+    }
+}
+
 void conn_tls_free(struct conn *c)
 {
+    count_record(c, /* is_held= */ false);
     leave_queue(c);
     if (c->step != NULL) {
         handshake_abandon(c->step);
@@ -283,6 +295,7 @@ static void on_step(void *owner, const void *content, size_t size)
     }
     if (c->tls != NULL) {
         update_sealed(c);
+        count_record(c, c->state == CONN_OPEN && tls_stream_holds_input(c->tls));
     }
 }
 
@@ -313,6 +326,7 @@ ssize_t conn_tls_open(struct conn *c, const char *sealed, size_t size, char **re
     struct conns *all = c->all;
     const size_t got = tls_stream_receive(c->tls, sealed, size, all->content);
     update_sealed(c); /* The other side may have asked for new keys. */
+    count_record(c, tls_stream_holds_input(c->tls));
     *ret_at = all->content;
     if (got > 0 && c->in_size > 0) {
         const size_t needed = c->in_size + got;

@@ -29,7 +29,7 @@ void conn_word_send(struct conn *c, const struct conn_output *output)
     if (output->closed != NULL) {
         c->tags = (struct tag_list){.count = 0};
     }
-    conns_note_growth(c->all);
+    conns_note_growth(c->all, output->bytes.size);
 }
 
 void conn_word_cut(struct conn *c)

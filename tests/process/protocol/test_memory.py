@@ -3,6 +3,8 @@
 
 import contextlib
 import json
+import os
+import select
 import socket
 
 from harness import znodes
@@ -64,6 +66,27 @@ def _():
         with master.connect() as modest:
             modest.call("node.put", name="/ls/local/f", content="")
         assert "the principal leaky" in cell.admin("health").stdout.decode()
+
+
+@case("unfinished TLS records count as buffers, and cost their user's connections", seconds=120)
+def _():
+    with Cell(count=1, principals=("leaky",), idle_deadline_ms=600_000) as cell, \
+            contextlib.ExitStack() as stack:
+        master = start_with_little_memory(cell)
+        if cell.plain:
+            raise Skip("there is no TLS")
+        leaked = []
+        with contextlib.suppress(Closed, OSError, RpcError):
+            while len(leaked) < 900:
+                leaked.append(stack.enter_context(native(master, "leaky")))
+        ended = select.poll()
+        for connection in leaked:
+            ended.register(connection.socket, select.POLLRDHUP)
+            with contextlib.suppress(OSError):
+                os.write(connection.socket.fileno(), b"\x17\x03\x03\x40\x00" + b"x" * 100)
+        wait_for("a closed connection", lambda: ended.poll(0), 10)
+        with master.connect() as modest:
+            modest.call("node.put", name="/ls/local/f", content="")
 
 
 @case("a follower closes the connections that fill its memory, so that other users can write",
