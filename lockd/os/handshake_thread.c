@@ -4,6 +4,7 @@
  */
 #include "lockd/os/handshake_thread.h"
 
+#include "lockd/os/large_pages.h"
 #include "lockd/os/wakeup.h"
 #include "paxos/base/list.h"
 
@@ -52,6 +53,9 @@ static void *run(void *argument)
         struct handshake_step *step = LIST_FRONT(&s->begun, struct handshake_step, at);
         if (step == NULL) {
             pthread_cond_wait(&s->changed, &s->lock);
+            pthread_mutex_unlock(&s->lock);
+            large_pages_merge_free_blocks();
+            pthread_mutex_lock(&s->lock);
             continue;
         }
         list_remove(&step->at);
@@ -151,6 +155,15 @@ void handshake_thread_free(struct handshake_thread *s)
     pthread_cond_destroy(&s->changed);
     pthread_mutex_destroy(&s->lock);
     free(s);
+}
+
+void handshake_thread_tidy(struct handshake_thread *s)
+{
+    if (s != NULL) {
+        pthread_mutex_lock(&s->lock);
+        pthread_cond_signal(&s->changed);
+        pthread_mutex_unlock(&s->lock);
+    }
 }
 
 struct handshake_step *handshake_begin(struct handshake_thread *s, struct tls_stream *stream,

@@ -39,6 +39,10 @@ struct handshake_thread *handshake_thread_new(struct ev_loop *loop, handshake_do
 /* All steps must have been abandoned, or have ended.  Takes NULL. */
 void handshake_thread_free(struct handshake_thread *s);
 
+/* Call it after many streams were freed.  Only the thread can merge the blocks that it has
+ * allocated for them; see large_pages_merge_free_blocks().  Takes NULL. */
+void handshake_thread_tidy(struct handshake_thread *s);
+
 /* Gives received bytes to the stream, which only the handshake thread may use until `done` is
  * called.  NULL: out of memory. */
 struct handshake_step *handshake_begin(struct handshake_thread *s, struct tls_stream *stream,

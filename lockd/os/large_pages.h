@@ -28,7 +28,8 @@ void large_pages_trim_heap(void);
 void large_pages_trim_small_heap(void);
 
 /* glibc merges all small freed blocks at the next large allocation.  If many turns have freed
- * blocks without one, that takes longer than they did.  This is such an allocation. */
+ * blocks without one, that takes longer than they did.  This is such an allocation, in the
+ * arena of the calling thread. */
 void large_pages_merge_free_blocks(void);
 
 #endif

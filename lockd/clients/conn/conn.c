@@ -5,6 +5,7 @@
 #include "lockd/clients/conn/forward.h"
 
 #include "lockd/os/clock.h"
+#include "lockd/os/large_pages.h"
 #include "lockd/os/memory.h"
 #include "lockd/os/handshake_thread.h"
 #include "lockd/os/trace.h"
@@ -540,6 +541,12 @@ void conns_flush(struct conns *all)
     }
     close_sockets(all, CONN_CLOSES_TURN);
     free_closed(all);
+    all->unmerged += all->closed;
+    if (all->unmerged >= CONN_CLOSES_TURN) {
+        all->unmerged = 0;
+        large_pages_merge_free_blocks();
+        handshake_thread_tidy(all->handshake_thread);
+    }
     all->closed = 0;
     all->turn_ms = 0;
     all->turn++;

@@ -157,6 +157,7 @@ struct conns {
     struct list dirty, held, dead;
     struct list closing; /* Like `dead`, but the socket of `reader` is still open. */
     uint32_t closed;     /* Sockets that this turn has closed. */
+    uint32_t unmerged;   /* Closed connections whose freed memory may not be merged yet. */
     struct list without_request; /* Oldest first. */
     struct list spare;           /* Those with spare places, in the order of replacement. */
     struct list asking;          /* For conns_ask_for_places(). */
