@@ -167,7 +167,8 @@ def _():
                 listing = connection.rest()
             whole += listing.count(b"/") == 100000
             assert listing.count(b"/") == 100000 or re.search(
-                rb"(no longer the master\.\n|not currently serving requests)\n$", listing[-100:])
+                rb"(no longer the master\.\n|not currently serving requests)\n$", listing[-100:]
+            ), (readers.index(connection), whole, len(listing), listing[-100:])
         assert whole < len(readers)
 
 

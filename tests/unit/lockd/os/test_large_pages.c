@@ -161,7 +161,8 @@ static void a_limit_on_the_data_can_be_used_up(void **state)
 {
     (void)state;
     if (!has_usual_heap()) {
-        skip();
+        print_message("# this program has another malloc()\n");
+        return;
     }
     assert_int_equal(in_child(grow_to_a_limit, /* tunables= */ NULL), 0);
 }
