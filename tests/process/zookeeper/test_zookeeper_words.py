@@ -5,9 +5,11 @@ import contextlib
 import re
 import select
 import socket
+import threading
 import time
 
 from harness import zookeeper as zk
+from harness.budgets import is_open
 from harness.cell import FIRM, Cell
 from harness.tap import case, main
 from harness.znodes import connect
@@ -151,11 +153,19 @@ def _():
                 raise AssertionError("the connection ended as if the listing were whole")
 
 
+def keep_alive(client):
+    """Until the connection ends.  On a slow machine, the session would expire with its watches."""
+    while is_open(client):
+        time.sleep(1)
+
+
 @case("listings that wait at a master don't appear empty when it is deposed")
 def _():
     with Cell(zookeeper={"all_words": True}, **FIRM) as cell, connect(cell.start()) as client:
-        for first in range(0, 100000, 10000):
+        for first in range(0, 50000, 10000):
             client.ok(zk.set_watches(0, missing=[f"/{first + n}" for n in range(10000)]))
+        threading.Thread(target=keep_alive, args=(client,), daemon=True).start()
+        # All 300 listings fit into the buffers, however late the transfer is.
         readers = [zk.Connection(cell.master().zookeeper) for _ in range(300)]
         for connection in readers:
             connection.write(b"wchp")
@@ -165,8 +175,8 @@ def _():
         for connection in readers:
             with connection:
                 listing = connection.rest()
-            whole += listing.count(b"/") == 100000
-            assert listing.count(b"/") == 100000 or re.search(
+            whole += listing.count(b"/") == 50000
+            assert listing.count(b"/") == 50000 or re.search(
                 rb"(no longer the master\.\n|not currently serving requests)\n$", listing[-100:]
             ), (readers.index(connection), whole, len(listing), listing[-100:])
         assert whole < len(readers)
