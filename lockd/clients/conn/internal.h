@@ -389,7 +389,7 @@ void conn_word_send(struct conn *c, const struct conn_output *output);
 /* Replaces a long unsent answer, after its current line, with a line that says so. */
 void conn_word_cut(struct conn *c);
 
-/* Has the client yet to acknowledge a part?  If the socket were closed, any input would drop it. */
+/* Does the kernel still hold a part of the answer?  After a close, any input would discard it. */
 bool conn_word_is_on_its_way(const struct conn *c);
 
 /* Call it before the socket is closed.  Makes that a reset if the answer is incomplete. */

@@ -19,16 +19,15 @@ struct bytes zookeeper_prove_peer(const struct conn_peer *peer,
 struct bytes zookeeper_prove_auth(const struct config *config, const struct zk_request *auth,
                                   uint8_t space[ZNODE_IDENTITIES_BYTES]);
 
-/* The time for an answer grows with the connections, the watches or the znodes, unless the word is
- * cheap.  Each other cost has a queue, so that monitoring doesn't wait for listings. */
+/* The first three kinds have a queue each, so that monitoring doesn't wait for listings. */
 enum word_cost {
-    WORD_COUNTS,
-    WORD_LISTS,
-    WORD_LONG, /* Its answer comes in pieces. */
-    WORD_CHEAP,
+    WORD_COUNTS, /* Visits every connection, and has a short answer. */
+    WORD_LISTS,  /* Prints a line for every connection. */
+    WORD_LONG,   /* Lists watches or znodes, in pieces over several turns. */
+    WORD_CHEAP,  /* Is answered at once. */
 };
 
-static_assert((int)WORD_CHEAP == LOOP_WORD_QUEUES, "all other costs have a queue");
+static_assert((int)WORD_CHEAP == LOOP_WORD_QUEUES, "each kind of costly word has a queue");
 
 /* Only cheap words have arguments. */
 enum word_cost zookeeper_word_cost(const struct conn_packet *word);
