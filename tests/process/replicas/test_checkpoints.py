@@ -6,7 +6,7 @@ import shutil
 import sqlite3
 
 from harness.cell import SANITIZED, Cell
-from harness.tap import case, main
+from harness.tap import case, main, wait_for
 
 FILES = 200
 SIZE = 250000
@@ -31,6 +31,10 @@ def _():
         with replica.connect() as connection:
             fill(connection, "f")
             session = connection.call("session.open", lease_ms=60000)["session"]
+            # The last checkpoint of the fill may copy 16 MiB, which the locks didn't cause.
+            filled = connection.call("cell.status")["slot_chosen"]
+            wait_for("the checkpoint",
+                     lambda: connection.call("cell.status")["slot_tables"] >= filled)
             before = replica.peak_rss_kib()
             replica.pause()  # So that one entry has them all.
             for number in range(FILES):
@@ -39,7 +43,8 @@ def _():
             replica.resume()
             assert all("result" in connection.answer() for _ in range(FILES))
             connection.call("node.put", name="/ls/local/after", content="x")
-        assert SANITIZED or replica.peak_rss_kib() - before < STATE_KIB // 3
+        grown = replica.peak_rss_kib() - before
+        assert SANITIZED or grown < STATE_KIB // 3, grown
         assert replica.terminate() == 0
         replica.start()
         with cell.client() as client:
