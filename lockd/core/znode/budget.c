@@ -94,24 +94,6 @@ void zk_budget_remove_watch(struct service *s, struct zk_connection *c, bool end
     }
 }
 
-static void report_hosts(struct budget_report *report, const char *budget, uint64_t used,
-                         uint64_t limit, const struct shares *all)
-{
-    struct wire_budget *row =
-        budget_report_add(report, budget, used, limit, share_part(&all->whole, 0));
-    row->host = row->user;
-    row->user = service_wire_text(used > 0 ? ZK_TEXT("zookeeper") : ZK_TEXT(""));
-}
-
-void zookeeper_report(const struct service *s, struct budget_report *report)
-{
-    const struct zookeeper *z = s->zookeeper;
-    report_hosts(report, "zookeeper_watches", z->watch_counts.whole.amount, s->config.watches_max,
-                 &z->watch_counts);
-    report_hosts(report, "zookeeper_watch_bytes", z->watch_sizes.whole.amount,
-                 s->config.queue_bytes_max, &z->watch_sizes);
-}
-
 /* ----------------------------------------------------------------- buffers */
 
 #define ZK_BUFFERS_FULL "the buffers of all ZooKeeper clients are full (queue_max_bytes)"
@@ -126,13 +108,31 @@ uint64_t zk_budget_buffers(const struct service *s)
     return zk_budget_fitted(s, s->config.queue_bytes_max, /* divisor= */ 4);
 }
 
+/* Output ends with the turn, and ZK_TURN_BYTES limits it, so it counts only if there is much.  Its
+ * spare room may be several times a reply, and never counts. */
+static uint64_t buffered_by(const struct zk_connection *c)
+{
+    const uint64_t kept = c->queued_bytes + c->held_bytes, all = kept + c->output.packets.size;
+    return all > ZK_OUTPUT_PAUSE ? all : kept;
+}
+
 void zk_budget_overdraw(struct service *s, struct zk_connection *c)
 {
     struct zookeeper *z = s->zookeeper;
-    if (z->overdraft_max == 0) {
+    if (z->overdraft_max == 0 && buffered_by(c) > ZK_OUTPUT_FIRST) {
         z->overdraft_max = z->buffered + zk_budget_buffers(s) / 4 + ZK_TURN_BYTES;
-    } else if (z->buffered > z->overdraft_max) {
+    } else if (z->buffered > z->overdraft_max && buffered_by(c) > ZK_OUTPUT_PAUSE) {
         zk_refuse(s, c, ZK_BUFFERS_FULL);
+    }
+}
+
+static void count_buffers(const struct service *s, struct shares *sizes)
+{
+    LIST_FOR_EACH(c, &s->zookeeper->all, struct zk_connection, all_at) {
+        const uint64_t bytes = buffered_by(c);
+        if (c->state != ZK_CLOSED && bytes > ZK_OUTPUT_FIRST) {
+            share_add(share_of(sizes, c), bytes);
+        }
     }
 }
 
@@ -144,13 +144,7 @@ void zk_budget_shed_buffers(struct service *s)
         return;
     }
     s->zookeeper->overdraft_max = 0;
-    LIST_FOR_EACH(c, &s->zookeeper->all, struct zk_connection, all_at) {
-        /* The spare room of the output may be several times a reply, and ends with the turn. */
-        const uint64_t bytes = c->queued_bytes + c->held_bytes + c->output.packets.size;
-        if (c->state != ZK_CLOSED && bytes > ZK_OUTPUT_FIRST) {
-            share_add(share_of(&sizes, c), bytes);
-        }
-    }
+    count_buffers(s, &sizes);
     /* Somewhat more than necessary, so that the next turn needn't count again. */
     while (sizes.whole.amount > limit - limit / 8) {
         struct share *largest = share_largest_leaf(&sizes.whole);
@@ -158,4 +152,53 @@ void zk_budget_shed_buffers(struct service *s)
         (void)share_subtract(&sizes, largest, largest->amount);
     }
     shares_clear(&sizes);
+}
+
+/* ------------------------------------------------------------------ report */
+
+static void report_hosts(struct budget_report *report, const char *budget, uint64_t used,
+                         uint64_t limit, const struct shares *all)
+{
+    struct wire_budget *row =
+        budget_report_add(report, budget, used, limit, share_part(&all->whole, 0));
+    row->host = row->user;
+    row->user = service_wire_text(used > 0 ? ZK_TEXT("zookeeper") : ZK_TEXT(""));
+}
+
+/* Counting takes time for each connection, so a flood of requests for the status shares a count. */
+static void report_buffers(struct service *s, struct budget_report *report)
+{
+    enum { RECOUNT_MS = 500 };
+    struct zk_buffer_count *count = &s->zookeeper->buffer_count;
+    if (s->now_ms >= count->again_ms) {
+        struct shares sizes = {.allocator = table_allocator(s)};
+        count_buffers(s, &sizes);
+        const struct share *host = share_part(&sizes.whole, 0);
+        *count = (struct zk_buffer_count){.again_ms = s->now_ms + RECOUNT_MS,
+                                          .used = sizes.whole.amount,
+                                          .host_bytes = share_amount(host)};
+        if (host != NULL) {
+            memcpy(count->host, host->name, host->name_size);
+        }
+        shares_clear(&sizes);
+    }
+    if (count->used > 0) {
+        struct wire_budget *row = budget_report_add(report, "zookeeper_buffer_bytes", count->used,
+                                                    zk_budget_buffers(s), /* user= */ NULL);
+        row->user = service_wire_text(ZK_TEXT("zookeeper"));
+        row->host = service_wire_text(bytes_of(count->host, strlen(count->host)));
+        row->user_amount = count->host_bytes;
+    }
+}
+
+void zookeeper_report(struct service *s, struct budget_report *report)
+{
+    const struct zookeeper *z = s->zookeeper;
+    report_hosts(report, "zookeeper_watches", z->watch_counts.whole.amount, s->config.watches_max,
+                 &z->watch_counts);
+    report_hosts(report, "zookeeper_watch_bytes", z->watch_sizes.whole.amount,
+                 s->config.queue_bytes_max, &z->watch_sizes);
+    if (z->buffered >= zk_budget_buffers(s) / 2) {
+        report_buffers(s, report);
+    }
 }

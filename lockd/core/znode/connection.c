@@ -109,8 +109,7 @@ void zk_make_ready(struct service *s, struct zk_connection *c)
 
 void zk_close_if_too_large(struct service *s, struct zk_connection *c)
 {
-    if (s->zookeeper->buffered > zk_budget_buffers(s) &&
-        c->queued_bytes + c->held_bytes + c->output.packets.size > ZK_OUTPUT_PAUSE) {
+    if (s->zookeeper->buffered > zk_budget_buffers(s)) {
         zk_budget_overdraw(s, c);
     }
 }

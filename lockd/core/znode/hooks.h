@@ -19,7 +19,7 @@ void zookeeper_lost(struct service *s);
 
 struct budget_report;
 uint64_t zookeeper_watch_bytes(const struct service *s); /* An estimate of their memory. */
-void zookeeper_report(const struct service *s, struct budget_report *report);
+void zookeeper_report(struct service *s, struct budget_report *report);
 
 void zookeeper_paused(struct service *s); /* See service_paused(). */
 

@@ -136,6 +136,13 @@ struct zk_listing {
     struct list *next;                /* In the watches of `connection`, or their head. */
 };
 
+/* The last count of the connections' buffers for a report, and their largest host. */
+struct zk_buffer_count {
+    uint64_t again_ms;
+    uint64_t used, host_bytes;
+    char host[SHARE_NAME_MAX + 1];
+};
+
 struct zookeeper {
     struct hash_table connections, sessions;
     struct list all;
@@ -177,6 +184,7 @@ struct zookeeper {
 
     struct shares watch_counts, watch_sizes; /* By host and client. */
     uint64_t overdraft_max; /* For `buffered`, until zk_budget_shed_buffers(); 0: no shortage. */
+    struct zk_buffer_count buffer_count;
 
     struct limits *limits; /* NULL: there are none. */
     struct bytes principal;

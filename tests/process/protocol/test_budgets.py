@@ -146,19 +146,27 @@ def _():
 
 @case("ZooKeeper clients that fill the buffers with requests are closed, and no other")
 def _():
-    with Cell(count=1, zookeeper=True, queue_max_bytes=4 << 20) as cell, \
+    with Cell(zookeeper=True, queue_max_bytes=4 << 20, **FIRM) as cell, \
             contextlib.ExitStack() as stack:
         master = cell.start()
         modest = stack.enter_context(znodes.connect(master))
         modest.ok(zk.create("/large", b"x" * 400_000))
-        for _ in range(22):  # They never read, so their last requests stay in the queue.
-            greedy = stack.enter_context(zk.Client(master.zookeeper, source="127.0.0.8"))
-            with contextlib.suppress(Closed):
-                greedy.send(*[zk.get_data("/large")] * 30, zk.set_data("/large", bytes(200_000), 7))
-            assert len(modest.ok(zk.get_data("/large"))[0]) == 400_000
-        wait_for("a refusal", lambda: modest.ok(zk.get_data("/large")) and
-                 "buffers of all ZooKeeper clients" in master.log())
-        modest.ok(zk.get_data("/large"))
+        greedy = [stack.enter_context(zk.Client(master.zookeeper, source="127.0.0.8"))
+                  for _ in range(22)]
+        admin = stack.enter_context(native(master, ADMIN))
+        followers = cell.followers()
+        for follower in followers:
+            follower.pause()
+        for client, size in [(modest, 250_000), *((client, 200_000) for client in greedy)]:
+            with contextlib.suppress(Closed):  # The first write can't commit, so the rest waits.
+                client.send(zk.set_data("/large", b"", 7), zk.exists("/large"),
+                            zk.set_data("/large", bytes(size), 7))
+        wait_for("a refusal", lambda: "buffers of all ZooKeeper clients" in master.log())
+        row = budget(admin, "zookeeper_buffer_bytes")
+        for follower in followers:
+            follower.resume()
+        assert row["host"] == "127.0.0.8" and row["used"] >= row["limit"] * 3 // 4, row
+        assert [modest.receive().error for _ in range(3)] == [zk.BAD_VERSION, 0, zk.BAD_VERSION]
 
 
 main()
