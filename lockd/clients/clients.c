@@ -92,6 +92,18 @@ static void on_crowded(void *context, uint64_t client, int excess)
     place_decide(w->all, client, excess);
 }
 
+static void on_buffers(void *context, const struct conn_buffers *use)
+{
+    struct worker *w = context;
+    w->buffers = *use;
+}
+
+static void on_overdrawn(void *context, uint64_t client)
+{
+    const struct worker *w = context;
+    place_log_overdrawn(w->all, client);
+}
+
 static void on_identified(void *context, uint64_t client, const struct certified *who)
 {
     const struct worker *w = context;
@@ -127,6 +139,8 @@ struct conns_handler worker_inline_handler(struct worker *w)
                                   .refused = on_refused,
                                   .slow = on_slow,
                                   .crowded = w->all->handler.standing != NULL ? on_crowded : NULL,
+                                  .buffers = on_buffers,
+                                  .overdrawn = on_overdrawn,
                                   .context = w};
 }
 
@@ -167,6 +181,12 @@ static void take_message(struct worker *w, struct batch *batch, uint64_t now_ms)
         return;
     case CLIENTS_CROWDED:
         on_crowded(w, m->client, m->excess);
+        return;
+    case CLIENTS_BUFFERS:
+        on_buffers(w, batch_read(batch, sizeof(struct conn_buffers)));
+        return;
+    case CLIENTS_OVERDRAWN:
+        on_overdrawn(w, m->client);
         return;
     case CLIENTS_TURNED:
         w->heard_ms = m->heard_ms;

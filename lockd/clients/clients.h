@@ -95,6 +95,10 @@ void clients_set_full(struct clients *all, bool is_full);
 /* Closes some of the user's newest connections, but never all. */
 void clients_shed(struct clients *all, struct bytes user);
 
+/* Reports the buffers of the fullest worker, because each has a limit of its own.  False: none has
+ * recently used half of its limit.  The row borrows its names until the next turn. */
+bool clients_buffers_budget(const struct clients *all, struct wire_budget *ret_row);
+
 /* Limits the buffers of all connections to half of the replica's free memory. */
 void clients_fit_buffers(struct clients *all, uint64_t free_bytes);
 

@@ -49,6 +49,8 @@ enum clients_message {
     CLIENTS_REFUSED,
     CLIENTS_SLOW,
     CLIENTS_CROWDED,
+    CLIENTS_BUFFERS, /* A struct conn_buffers follows. */
+    CLIENTS_OVERDRAWN,
     CLIENTS_TURNED, /* The thread has ended a turn. */
 };
 
@@ -86,6 +88,7 @@ struct worker {
     uint64_t cpu_ns;   /* The thread's processor time when it was last checked. */
     size_t event_bytes; /* The size of the events since the loop last waited for the thread. */
     struct shares shares; /* Its connections that aren't spare, by user, host and client. */
+    struct conn_buffers buffers; /* Its last report. */
     ev_embed embed;
     pthread_t thread;
 
@@ -173,6 +176,7 @@ void clients_place(struct clients *all, uint64_t client, bool granted); /* See c
 void place_add(struct clients *all, uint64_t client, const struct conn_accepted *accepted);
 void place_set_host(struct clients *all, uint64_t client, const char *address); /* Then recount. */
 void place_decide(struct clients *all, uint64_t client, int excess); /* conns_handler.crowded */
+void place_log_overdrawn(struct clients *all, uint64_t client);
 void place_remove(struct clients *all, uint64_t client);
 void places_free(struct clients *all);
 

@@ -220,6 +220,8 @@ static void take_reply(struct worker *w, struct batch *batch)
     case CLIENTS_REFUSED:
     case CLIENTS_SLOW:
     case CLIENTS_CROWDED:
+    case CLIENTS_BUFFERS:
+    case CLIENTS_OVERDRAWN:
     case CLIENTS_TURNED:
         break;
     }

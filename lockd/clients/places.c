@@ -62,13 +62,19 @@ static bool is_of_client(const struct hash_link *link, const void *client)
     return HASH_ELEMENT(link, const struct place, by_client)->client == *(const uint64_t *)client;
 }
 
-/* The client must be connected. */
-static struct place *place_of(const struct clients *all, uint64_t client)
+/* NULL: the client is gone, or is a follower's link to the master. */
+static struct place *find_place(const struct clients *all, uint64_t client)
 {
     struct hash_link *link =
         hash_table_find(&all->places, hash64(&client, sizeof client), is_of_client, &client);
-    assert(link != NULL);
-    return HASH_ELEMENT(link, struct place, by_client);
+    return link == NULL ? NULL : HASH_ELEMENT(link, struct place, by_client);
+}
+
+static struct place *place_of(const struct clients *all, uint64_t client)
+{
+    struct place *p = find_place(all, client);
+    assert(p != NULL);
+    return p;
 }
 
 static const char *replica_of(const struct clients *all, uint64_t client)
@@ -191,14 +197,27 @@ static struct share *find_loser(struct clients *all, const struct place *newcome
     return loser == NULL && largest_host->amount > host->amount ? largest_host : loser;
 }
 
-/* `reason` is a constant. */
-static void displace(struct clients *all, struct share *loser, const char *reason)
+static void log_loser(struct clients *all, const struct place *p, const char *reason)
 {
-    struct place *p = place_of(all, share_number(share_largest_leaf(loser)));
     const char *principal = clients_principal(all, p->client);
     const bool logged = recent_was_logged(&all->displaced, clock_boottime_ms(), principal, p->host);
     trace_event(logged ? TRACE_DEBUG : TRACE_WARN, "client.refused", trace_text("from", p->host),
                 trace_text("principal", principal), trace_text("reason", reason));
+}
+
+void place_log_overdrawn(struct clients *all, uint64_t client)
+{
+    const struct place *p = find_place(all, client);
+    if (p != NULL) {
+        log_loser(all, p, "the buffers of all connections are full");
+    }
+}
+
+/* `reason` is a constant. */
+static void displace(struct clients *all, struct share *loser, const char *reason)
+{
+    struct place *p = place_of(all, share_number(share_largest_leaf(loser)));
+    log_loser(all, p, reason);
     uncount(all, p);
     clients_close(all, p->client, reason);
 }
@@ -265,6 +284,23 @@ struct wire_budget clients_budget(const struct clients *all)
         }
     }
     return row;
+}
+
+bool clients_buffers_budget(const struct clients *all, struct wire_budget *ret_row)
+{
+    *ret_row = (struct wire_budget){.budget = service_wire_text(text("buffer_bytes"))};
+    for (uint32_t i = 0; i < all->workers_count; i++) {
+        const struct conn_buffers *use = &all->workers[i].buffers;
+        const struct place *p = use->used > ret_row->used ? find_place(all, use->client) : NULL;
+        if (p != NULL) {
+            ret_row->used = use->used;
+            ret_row->limit = use->limit;
+            ret_row->user = service_wire_text(text(clients_principal(all, p->client)));
+            ret_row->host = service_wire_text(text(p->host));
+            ret_row->user_amount = use->user_bytes;
+        }
+    }
+    return ret_row->used > 0;
 }
 
 uint64_t clients_largest_memory(const struct clients *all, struct bytes *ret_user,

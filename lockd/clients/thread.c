@@ -89,6 +89,21 @@ static void on_crowded(void *context, uint64_t client, int excess)
     w->has_news = true;
 }
 
+static void on_buffers(void *context, const struct conn_buffers *use)
+{
+    struct worker *w = context;
+    put_message(w->requests, CLIENTS_BUFFERS, /* client= */ 0);
+    put_bytes(w->requests, bytes_of(use, sizeof *use));
+    w->has_news = true;
+}
+
+static void on_overdrawn(void *context, uint64_t client)
+{
+    struct worker *w = context;
+    put_message(w->requests, CLIENTS_OVERDRAWN, client);
+    w->has_news = true;
+}
+
 /* ---------------------------------------------------------------------- turns */
 
 /* Without a message for a while, the loop couldn't know up to when all input is read. */
@@ -162,6 +177,8 @@ static void *run(void *argument)
                                         .refused = on_refused,
                                         .slow = on_slow,
                                         .crowded = asks ? on_crowded : NULL,
+                                        .buffers = on_buffers,
+                                        .overdrawn = on_overdrawn,
                                         .context = w});
     ev_run(w->loop, /* flags= */ 0);
     channel_send(w->requests);

@@ -52,7 +52,7 @@ void loop_put_budgets(struct loop *l, struct bytes principal, bool identified,
 {
     struct budget_report *report = &l->budgets;
     report->rows[0] = clients_budget(l->clients);
-    report->count = 1;
+    report->count = clients_buffers_budget(l->clients, &report->rows[1]) ? 2 : 1;
     service_budgets(l->service, report);
     add_memory(l, report);
     const bool shows_users = service_shows_users(l->service, principal, identified);

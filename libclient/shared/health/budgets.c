@@ -14,6 +14,8 @@ static const struct {
     const char *budget, *what, *advice;
 } texts[] = {
     {"connections", "client connections", "look for a leak, or raise clients_max"},
+    {"buffer_bytes", "bytes for the buffers of connections",
+     "look for clients that don't read their replies or don't finish their requests"},
     {"sessions", "sessions", "look for a leak with lockctl sessions"},
     {"memory", "bytes of memory for clients",
      "delete files, look for leaked watches or connections, or add memory"},
@@ -21,6 +23,8 @@ static const struct {
     {"zookeeper_watches", "ZooKeeper watches", "look for a leak, or use recursive watches"},
     {"zookeeper_watch_bytes", "bytes for the paths of ZooKeeper watches",
      "look for a leak, or raise queue_max_bytes"},
+    {"zookeeper_buffer_bytes", "bytes for ZooKeeper's requests and replies",
+     "look for clients that don't read their replies, or raise queue_max_bytes"},
 };
 
 static int width(struct wire_text name)

@@ -5,8 +5,8 @@
  * A connection that needs a large buffer beyond buffered_max may overdraw that by a quarter.  At
  * the end of the turn, the connections of the user that has buffered the most are closed instead.
  * Before that, unused room is freed, and the unread answers to four-letter words are cut, because
- * no session depends on them.  Shares are computed only then, so ordinary traffic doesn't pay for
- * them.
+ * no session depends on them.  Shares are computed only then, and for reports while half of the
+ * limit is used, so ordinary traffic doesn't pay for them.
  */
 #include "lockd/clients/conn/forward.h"
 
@@ -52,6 +52,21 @@ void conns_note_growth(struct conns *all, size_t bytes)
     }
 }
 
+/* A follower's link to the master counts for the client that it forwards. */
+static const struct conn *owner_of(const struct conn *c)
+{
+    return c->forward != NULL && c->forward->client != NULL ? c->forward->client : c;
+}
+
+void conn_kill_overdrawn(struct conn *c)
+{
+    const struct conns_handler *handler = &c->all->handler;
+    if (handler->overdrawn != NULL && c->state != CONN_DEAD) {
+        handler->overdrawn(handler->context, owner_of(c)->number);
+    }
+    conn_kill(c, "the buffers of all connections are full");
+}
+
 /* A little output that only waits for this turn's sends may have borrowed a large buffer. */
 static size_t size_of_buffers(const struct conn *c)
 {
@@ -77,23 +92,56 @@ static int compare_candidates(const void *left, const void *right)
     return (a->size < b->size) - (a->size > b->size);
 }
 
-/* Adds the buffers to `sizes` by user and host.  Returns the number of candidates. */
-static size_t count_buffers(struct conns *all, struct shares *sizes, struct candidate *candidates)
+/* Adds the buffers to `sizes` by user and host.  The caller frees the candidates. */
+static struct candidate *count_buffers(struct conns *all, struct shares *sizes, size_t *ret_count)
 {
+    const size_t bytes = (all->table.count + 1) * sizeof(struct candidate);
+    struct candidate *candidates = MEMORY_ALLOCATOR.allocate(/* context= */ NULL, bytes);
     size_t count = 0;
     LIST_FOR_EACH(c, &all->open, struct conn, open_at) {
         const size_t size = size_of_buffers(c);
         if (size > CONN_TINY_BUFFER) {
-            const bool has_client = c->forward != NULL && c->forward->client != NULL;
-            const struct conn *owner = has_client ? c->forward->client : c;
+            const struct conn *owner = owner_of(c);
             struct share *user = share_make_numbered(sizes, &sizes->whole, owner->user);
             struct share *host = share_make_numbered(sizes, user, owner->host);
             share_add(host, size);
             candidates[count++] = (struct candidate){(uintptr_t)host, size, c};
         }
     }
-    qsort(candidates, count, sizeof *candidates, compare_candidates);
-    return count;
+    *ret_count = count;
+    return candidates;
+}
+
+static struct conn_buffers find_largest_user(struct conns *all, uint64_t used)
+{
+    struct shares sizes = {.allocator = MEMORY_ALLOCATOR};
+    struct conn_buffers use = {0};
+    size_t count;
+    struct candidate *candidates = count_buffers(all, &sizes, &count);
+    const struct share *host = share_largest_leaf(&sizes.whole);
+    for (size_t i = 0; i < count && use.limit == 0; i++) {
+        if (candidates[i].host == (uintptr_t)host) {
+            use = (struct conn_buffers){.used = used,
+                                        .limit = all->buffered_max,
+                                        .client = owner_of(candidates[i].conn)->number,
+                                        .user_bytes = min_of(host->whole->amount, used)};
+        }
+    }
+    free(candidates);
+    shares_clear(&sizes);
+    return use;
+}
+
+void conns_report_buffers(struct conns *all)
+{
+    const uint64_t used = all->buffered - all->spares_bytes;
+    const bool is_high = used >= all->buffered_max / 2;
+    if (all->handler.buffers != NULL && (is_high || all->reported_buffers)) {
+        const struct conn_buffers use =
+            is_high ? find_largest_user(all, used) : (struct conn_buffers){0};
+        all->reported_buffers = use.limit != 0;
+        all->handler.buffers(all->handler.context, &use);
+    }
 }
 
 /* The host must have an open connection left. */
@@ -116,15 +164,15 @@ static struct candidate *find_fullest(struct candidate *candidates, size_t count
 static bool close_fullest(struct conns *all, uint64_t goal)
 {
     struct shares sizes = {.allocator = MEMORY_ALLOCATOR};
-    const size_t bytes = (all->table.count + 1) * sizeof(struct candidate);
-    struct candidate *candidates = MEMORY_ALLOCATOR.allocate(/* context= */ NULL, bytes);
-    const size_t count = count_buffers(all, &sizes, candidates);
+    size_t count;
+    struct candidate *candidates = count_buffers(all, &sizes, &count);
+    qsort(candidates, count, sizeof *candidates, compare_candidates);
     uint32_t closed = 0;
     /* Tiny buffers alone may exceed the limit, and mustn't cost every other connection. */
     for (; closed < SHED_TURN && all->buffered > goal && sizes.whole.amount > goal / 2; closed++) {
         struct share *host = share_largest_leaf(&sizes.whole);
         struct candidate *fullest = find_fullest(candidates, count, (uintptr_t)host);
-        conn_kill(fullest->conn, "the buffers of all connections are full");
+        conn_kill_overdrawn(fullest->conn);
         fullest->conn = NULL;
         (void)share_subtract(&sizes, host, fullest->size);
     }

@@ -235,6 +235,7 @@ static void on_sweep(struct ev_loop *loop, ev_timer *timer, int events)
             }
         }
     }
+    conns_report_buffers(all);
 }
 
 /* ---------------------------------------------------------- all connections */

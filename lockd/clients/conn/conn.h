@@ -157,6 +157,13 @@ enum conn_standing { CONN_ORDINARY, CONN_OPERATOR, CONN_NO_RIGHT };
 
 /* Callbacks for requests and for the end of a connection.  `client` is a number that is never
  * reused.  The request is borrowed for the call. */
+/* How much of its share of buffered_max a worker uses, and which user has the most. */
+struct conn_buffers {
+    uint64_t used, limit; /* Both 0: less than half is used. */
+    uint64_t client;      /* One of that user's largest host. */
+    uint64_t user_bytes;
+};
+
 struct conns_handler {
     /* A new client, before all other calls for it.  Only from clients.h; may be NULL. */
     void (*accepted)(void *context, uint64_t client, const struct address *from);
@@ -178,6 +185,11 @@ struct conns_handler {
     /* The client would be `excess` connections too many, and waits for conns_place().  0: it has
      * got a free place.  If this is NULL, there are no spare places. */
     void (*crowded)(void *context, uint64_t client, int excess);
+    /* `buffers` is called every CONN_SWEEP_MS while half of them are used, and once afterwards.
+     * `overdrawn` precedes `forget` for a client that is closed because they are full.  Both may be
+     * NULL, and clients.h handles them itself. */
+    void (*buffers)(void *context, const struct conn_buffers *use);
+    void (*overdrawn)(void *context, uint64_t client);
     /* Only from clients.h, which handles `crowded` itself, unless this is NULL. */
     enum conn_standing (*standing)(void *context, uint64_t client);
     void *context;

@@ -182,7 +182,7 @@ bool conn_reserve_input(struct conn *c, size_t capacity)
     }
     const uint64_t buffered_max = c->all->buffered_max / (c->stranger ? 2 : 1);
     if (capacity > CONN_SMALL_BUFFER && c->all->buffered > buffered_max && !conn_may_overdraw(c)) {
-        conn_kill(c, "the buffers of all connections are full");
+        conn_kill_overdrawn(c);
         return false;
     }
     char *in = realloc(c->in, capacity);

@@ -175,6 +175,7 @@ struct conns {
     char *content;       /* For decrypted input; NULL: there was no connection with TLS. */
     atomic_bool is_full;          /* See conns_set_full(). */
     uint32_t clients_max;         /* As configured, or fewer if descriptors are scarce. */
+    bool reported_buffers; /* The last call of handler.buffers had a user. */
     _Atomic uint64_t buffered_max; /* Bytes in the buffers of all connections. */
     struct tags *tags;
     struct wire_memory memory;
@@ -261,6 +262,8 @@ bool conn_may_overdraw(const struct conn *c);
 /* Call it instead when a buffer has grown that isn't refused: a small one, or a word's answer. */
 void conns_note_growth(struct conns *all, size_t bytes);
 void conns_shed_buffers(struct conns *all); /* At the end of a turn, after an overdraft. */
+void conns_report_buffers(struct conns *all);
+void conn_kill_overdrawn(struct conn *c);
 
 /* conn.c */
 

@@ -374,7 +374,7 @@ static void on_printed(struct conn *c, size_t capacity)
     if (conn_unsent(c) > all->config->output_max_bytes) {
         conn_kill(c, "too much unread output");
     } else if (buffers_are_full(c)) {
-        conn_kill(c, "the buffers of all connections are full");
+        conn_kill_overdrawn(c);
     } else {
         update_slow(c, /* after_send= */ false);
     }

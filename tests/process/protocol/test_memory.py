@@ -4,6 +4,7 @@
 import contextlib
 import json
 import os
+import re
 import select
 import socket
 
@@ -11,6 +12,7 @@ from harness import znodes
 from harness import zookeeper as zk
 from harness.budgets import budget, is_open, native
 from harness.cell import FIRM, Cell
+from harness.protection import USER
 from harness.rpc import Closed, RpcError
 from harness.tap import Skip, case, main, wait_for
 
@@ -87,6 +89,29 @@ def _():
         wait_for("a closed connection", lambda: ended.poll(0), 10)
         with master.connect() as modest:
             modest.call("node.put", name="/ls/local/f", content="")
+
+
+@case("health and the log name the principal whose unfinished requests fill the buffers")
+def _():
+    with Cell(count=1, principals=("leaky",), line_deadline_ms=60_000) as cell, \
+            contextlib.ExitStack() as stack:
+        master = start_with_little_memory(cell)
+        modest = stack.enter_context(native(master, USER))
+        modest.send(b" " * 300_000)
+
+        def is_named():
+            with contextlib.suppress(Closed, OSError):
+                for _ in range(20):
+                    leaked.enter_context(native(master, "leaky")).send(b" " * 200_000)
+            return re.search("buffers of connections; [^:]* the principal leaky, mostly from 127",
+                             cell.admin("health").stdout.decode())
+
+        with contextlib.ExitStack() as leaked:
+            wait_for("a warning", is_named, 20)
+            wait_for("a line in the log", lambda: is_named() and re.search(
+                "warn +client.refused .* principal=leaky .*buffers", master.log()), 20)
+        assert is_open(modest)
+        wait_for("no warning", lambda: b"buffers" not in cell.admin("health").stdout)
 
 
 @case("a follower closes the connections that fill its memory, so that other users can write",

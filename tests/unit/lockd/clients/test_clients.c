@@ -338,6 +338,34 @@ static void ends_and_slow_readers_are_reported(void **state)
     assert_int_equal(w->forgotten, 2);
 }
 
+static void full_buffers_are_reported(void **state)
+{
+    struct world *w = *state;
+    const uint64_t begun_ms = clock_boottime_ms();
+    static char text[16 * 1024];
+    memset(text, 'x', sizeof text);
+    struct wire_notification event = {.notice = WIRE_WATCH_END, .master = {text, sizeof text}};
+    struct wire_budget row;
+    exchange(w, 1);
+    clients_fit_buffers(w->clients, /* free_bytes= */ 0);
+    assert_false(clients_buffers_budget(w->clients, &row));
+    /* The buffer doubles until it is half of the limit. */
+    for (size_t sent = 0; sent < CONN_BUFFERED_MIN * 15 / 32; sent += sizeof text) {
+        clients_notify(w->clients, w->last, &event);
+    }
+    while (!clients_buffers_budget(w->clients, &row) && in_time(begun_ms)) {
+        turn(w);
+    }
+    assert_int_equal(row.limit, CONN_BUFFERED_MIN);
+    assert_in_range(row.user_amount, row.limit / 2, row.used);
+    assert_string_equal(row.user.data, clients_principal(w->clients, w->last));
+    while (w->forgotten == 0 && in_time(begun_ms)) {
+        clients_notify(w->clients, w->last, &event);
+        turn(w);
+    }
+    assert_false(clients_buffers_budget(w->clients, &row));
+}
+
 /* Threads begin when the loop is busy, and end when it isn't. */
 static void threads_follow_the_load(void **state)
 {
@@ -365,6 +393,7 @@ int main(void)
         IN_A_WORLD(events_reach_all_threads),
         IN_A_WORLD(what_is_heard),
         IN_A_WORLD(ends_and_slow_readers_are_reported),
+        IN_A_WORLD(full_buffers_are_reported),
         IN_A_WORLD(threads_follow_the_load),
     };
     return cmocka_run_group_tests_name("clients", tests, NULL, NULL);
