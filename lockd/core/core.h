@@ -9,6 +9,7 @@
  *     txn.h            transactions, and what else replies must copy
  *     reads.h          linearizable reads
  *     read_levels.h    reads of older states
+ *     lanes.h          a queue for each client, served round robin
  *     sessions.h       KeepAlives, and the expiry of sessions
  *     stretch.h        longer leases while the master is loaded
  *     cell_clock.h     the clock by which files expire

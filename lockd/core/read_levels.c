@@ -18,11 +18,15 @@
  * cache leases that it grants, and its promise to a master, only last longer than they must.
  * So after a pause that the clock didn't count, just these two change: no lease from before it
  * answers reads, and no age is counted from before it.
+ *
+ * A read of any level whose answer doesn't fit into its turn waits in its client's *lane*, and the
+ * lanes take turns.  So a client's read doesn't wait for all the large reads that came before it.
  */
 #include "lockd/core/read_levels.h"
 
 #include "lockd/core/access.h"
 #include "lockd/core/core.h"
+#include "lockd/core/lanes.h"
 #include "lockd/core/pace.h"
 #include "lockd/core/reads.h"
 #include "lockd/core/twophase/twophase.h"
@@ -30,11 +34,14 @@
 
 #include "paxos/base/pure.h"
 
-/* Reads below linearizable, in the order of arrival. */
+enum { DEFERRED_READ_BYTES = 256 }; /* Memory for each of config.reads_max linearizable reads. */
+
 struct levels {
-    struct level_read *first;
+    struct level_read *first; /* The reads that are in no lane, in the order of arrival. */
     struct level_read **end;
-    uint32_t count;    /* At most config.reads_max. */
+    struct lanes lanes;
+    size_t deferred_bytes; /* Of the linearizable reads in the lanes. */
+    uint32_t count;    /* Of all other reads; at most config.reads_max. */
     bool check_all;    /* Check all reads in the next turn. */
     uint64_t revision; /* Lowest revision for which a read waits. */
     uint64_t until_ms; /* Earliest timeout of a read. */
@@ -42,6 +49,7 @@ struct levels {
 };
 
 struct level_read {
+    struct lane_item in_lane; /* The first member. */
     struct level_read *next;
     size_t bytes; /* Size of this struct with `names`. */
     uint64_t min_revision;
@@ -91,6 +99,14 @@ static uint64_t timeout_at_ms(const struct service *s, const struct service_requ
     return s->now_ms + (request->wait_ms < max_ms ? request->wait_ms : max_ms);
 }
 
+static void append(struct levels *q, struct level_read *r)
+{
+    r->next = NULL;
+    *q->end = r;
+    q->end = &r->next;
+    q->check_all = true;
+}
+
 static void push(struct service *s, const struct service_request *request, uint64_t round,
                  struct bytes path)
 {
@@ -110,10 +126,8 @@ static void push(struct service *s, const struct service_request *request, uint6
     };
     read_fill(s, &r->read, request, path, r->names);
     r->read.round = round;
-    *q->end = r;
-    q->end = &r->next;
     q->count++;
-    q->check_all = true;
+    append(q, r);
 }
 
 /* The answer comes at the end of the turn, because it borrows from the state. */
@@ -194,6 +208,9 @@ static enum verdict judge_lease(const struct service *s, const struct view *view
 static enum verdict judge(const struct service *s, const struct view *view,
                           const struct level_read *r)
 {
+    if (r->level == SERVICE_LINEARIZABLE) {
+        return r->read.epoch == s->epoch ? ANSWERED : NOT_MASTER;
+    }
     if (s->closing) {
         return NOT_MASTER;
     }
@@ -215,13 +232,13 @@ static void answer(struct service *s, const struct view *view, const struct leve
         reply_add(s, read->client, read->tag, read->op, SERVICE_NOT_MASTER);
         return;
     }
-    if (r->level == SERVICE_LEASE && s->in_group && parked_take(s, read, r->names)) {
+    if (r->level <= SERVICE_LEASE && s->in_group && parked_take(s, read, r->names)) {
         return;
     }
     struct service_reply *reply =
         verdict == TOO_OLD ? reply_add(s, read->client, read->tag, read->op, SERVICE_TOO_OLD)
                            : read_answer(s, read, r->names);
-    if (r->level == SERVICE_LEASE && !view->leased) {
+    if (r->level == SERVICE_LINEARIZABLE || (r->level == SERVICE_LEASE && !view->leased)) {
         return; /* It was answered as linearizable. */
     }
     reply->level = r->level;
@@ -229,15 +246,23 @@ static void answer(struct service *s, const struct view *view, const struct leve
     reply->age_ms = r->level == SERVICE_LEASE || !view->has_age ? 0 : view->age_ms;
 }
 
-static void drop(struct service *s, struct level_read **link)
+static struct level_read *unlink_read(struct levels *q, struct level_read **link)
 {
-    struct levels *q = s->levels;
     struct level_read *r = *link;
     *link = r->next;
     if (r->next == NULL) {
         q->end = link;
     }
-    q->count--;
+    return r;
+}
+
+static void free_read(struct service *s, struct level_read *r)
+{
+    if (r->level == SERVICE_LINEARIZABLE) {
+        s->levels->deferred_bytes -= r->bytes;
+    } else {
+        s->levels->count--;
+    }
     table_free(s, r, r->bytes, 1);
 }
 
@@ -249,14 +274,10 @@ static void wait_for(struct levels *q, const struct level_read *r)
     q->until_ms = r->until_ms < q->until_ms ? r->until_ms : q->until_ms;
 }
 
-bool levels_answer(struct service *s, uint64_t confirmed)
+static bool answer_new(struct service *s, const struct view *view)
 {
     struct levels *q = s->levels;
-    if (q->count == 0) {
-        return true;
-    }
-    const struct view view = view_of(s, confirmed);
-    if (!q->check_all && !s->closing && view.revision < q->revision &&
+    if (!q->check_all && !s->closing && view->revision < q->revision &&
         s->now_ms < q->until_ms) {
         return true;
     }
@@ -266,32 +287,109 @@ bool levels_answer(struct service *s, uint64_t confirmed)
     uint32_t refused = 0;
     for (struct level_read **link = &q->first; *link != NULL;) {
         const struct level_read *r = *link;
-        const enum verdict verdict = judge(s, &view, r);
+        const enum verdict verdict = judge(s, view, r);
         if (verdict == WAITS) {
             wait_for(q, r);
             link = &(*link)->next;
-            continue;
-        }
-        if (verdict == ANSWERED ? !read_fits(s, &r->read) : ++refused > REPLIES_STEP) {
+        } else if (verdict == ANSWERED && levels_must_defer(s, &r->read)) {
+            lanes_push(s, &q->lanes, r->read.client, &unlink_read(q, link)->in_lane);
+        } else if (verdict != ANSWERED && ++refused > REPLIES_STEP) {
             q->check_all = true;
             return false;
+        } else {
+            answer(s, view, r, verdict);
+            free_read(s, unlink_read(q, link));
         }
-        answer(s, &view, r, verdict);
-        drop(s, link);
     }
     return true;
 }
 
+/* --------------------------------------------------------------------- lanes */
+
+bool levels_must_defer(const struct service *s, const struct pending_read *read)
+{
+    return !read_fits(s, read) || lanes_has(s, &s->levels->lanes, read->client);
+}
+
+bool levels_defer(struct service *s, const struct pending_read *read, const uint8_t *names)
+{
+    struct levels *q = s->levels;
+    const size_t names_size = (size_t)read->path_size + read->after_size;
+    const size_t bytes = sizeof(struct level_read) + names_size;
+    if (q->deferred_bytes >= (size_t)s->config.reads_max * DEFERRED_READ_BYTES) {
+        return false;
+    }
+    struct level_read *r = table_new(s, bytes, 1);
+    *r = (struct level_read){.bytes = bytes, .level = SERVICE_LINEARIZABLE, .read = *read};
+    memcpy(r->names, names, names_size);
+    q->deferred_bytes += bytes;
+    lanes_push(s, &q->lanes, read->client, &r->in_lane);
+    return true;
+}
+
+bool levels_have_deferred(const struct service *s)
+{
+    return s->levels->deferred_bytes > 0;
+}
+
+bool levels_lanes_go_first(const struct service *s)
+{
+    return s->turn % 2 == 0 && lanes_front(&s->levels->lanes) != NULL;
+}
+
+static bool answer_lanes(struct service *s, const struct view *view)
+{
+    struct levels *q = s->levels;
+    struct level_read *r;
+    for (uint32_t count = 0; (r = (struct level_read *)lanes_front(&q->lanes)) != NULL; count++) {
+        const enum verdict verdict = judge(s, view, r);
+        if (count == REPLIES_STEP || (verdict == ANSWERED && !read_fits(s, &r->read))) {
+            return false;
+        }
+        lanes_pop(s, &q->lanes);
+        if (verdict == WAITS) { /* The master's lease has run out meanwhile. */
+            append(q, r);
+        } else {
+            answer(s, view, r, verdict);
+            free_read(s, r);
+        }
+    }
+    return true;
+}
+
+bool levels_answer(struct service *s, uint64_t confirmed)
+{
+    if (s->levels->count == 0 && !levels_have_deferred(s)) {
+        return true;
+    }
+    const struct view view = view_of(s, confirmed);
+    const bool is_done = !levels_lanes_go_first(s) && answer_new(s, &view);
+    return answer_lanes(s, &view) && is_done;
+}
+
 /* ---------------------------------------------------------------------- life */
+
+static void free_lane(struct service *s, uint64_t client)
+{
+    struct lane_item *item = lanes_remove(s, &s->levels->lanes, client);
+    while (item != NULL) {
+        struct level_read *r = (struct level_read *)item;
+        item = item->next;
+        free_read(s, r);
+    }
+}
 
 void levels_forget(struct service *s)
 {
     for (struct level_read **link = &s->levels->first; *link != NULL;) {
         if (has_disconnected(s, (*link)->read.client)) {
-            drop(s, link);
+            free_read(s, unlink_read(s->levels, link));
         } else {
             link = &(*link)->next;
         }
+    }
+    for (uint32_t i = 0; i < s->forgotten_count; i++) {
+        free_lane(s, s->forgotten[i]);
     }
 }
 
@@ -300,11 +398,16 @@ void levels_keep_principals(struct service *s)
     for (const struct level_read *r = s->levels->first; r != NULL; r = r->next) {
         access_keep(s, r->read.principal);
     }
+    LIST_FOR_EACH(lane, &s->levels->lanes.order, struct lane, at) {
+        for (const struct lane_item *item = lane->first; item != NULL; item = item->next) {
+            access_keep(s, ((const struct level_read *)item)->read.principal);
+        }
+    }
 }
 
 uint64_t levels_wake_ms(const struct service *s)
 {
-    return s->levels->count == 0 ? UINT64_MAX : s->levels->until_ms;
+    return s->levels->first == NULL ? UINT64_MAX : s->levels->until_ms;
 }
 
 void levels_init(struct service *s)
@@ -312,13 +415,18 @@ void levels_init(struct service *s)
     s->levels = module_new(s, sizeof *s->levels);
     s->levels->end = &s->levels->first;
     s->levels->until_ms = UINT64_MAX;
+    lanes_init(&s->levels->lanes);
 }
 
 void levels_free(struct service *s)
 {
     while (s->levels->first != NULL) {
-        drop(s, &s->levels->first);
+        free_read(s, unlink_read(s->levels, &s->levels->first));
     }
+    LIST_FOR_EACH(lane, &s->levels->lanes.order, struct lane, at) {
+        free_lane(s, lane->client);
+    }
+    lanes_end(s, &s->levels->lanes);
     module_free(s, s->levels, sizeof *s->levels);
 }
 
@@ -332,5 +440,11 @@ void levels_check(const struct service *s)
         assert(q->check_all || (r->min_revision >= q->revision && r->until_ms >= q->until_ms));
         count++;
     }
-    assert(count == q->count && (count > 0 || q->end == &q->first));
+    assert(count > 0 || q->end == &q->first);
+    LIST_FOR_EACH(lane, &q->lanes.order, struct lane, at) {
+        for (const struct lane_item *item = lane->first; item != NULL; item = item->next) {
+            count += ((const struct level_read *)item)->level != SERVICE_LINEARIZABLE;
+        }
+    }
+    assert(count == q->count);
 }

@@ -21,6 +21,7 @@
 #include "lockd/core/locks.h"
 #include "lockd/core/operators.h"
 #include "lockd/core/queue.h"
+#include "lockd/core/read_levels.h"
 #include "lockd/core/session_list.h"
 #include "lockd/core/sessions.h"
 #include "lockd/core/twophase/twophase.h"
@@ -493,23 +494,34 @@ static void drop_oldest(struct reads *q)
     q->first = q->count == 0 || q->first + 1 == q->capacity ? 0 : q->first + 1;
 }
 
+/* False: the read must stay in the queue. */
+static bool answer_or_defer(struct service *s, const struct pending_read *read,
+                            const uint8_t *names)
+{
+    if (read->bad_name) {
+        answer_bad_name(s, read, names);
+    } else if (levels_must_defer(s, read)) {
+        return levels_defer(s, read, names);
+    } else if (!(s->in_group && parked_take(s, read, names))) {
+        read_answer(s, read, names);
+    }
+    return true;
+}
+
 bool reads_answer(struct service *s, uint64_t confirmed)
 {
     const struct byte_ring *names = &s->reads->names;
+    if (levels_lanes_go_first(s)) {
+        return false;
+    }
     while (s->reads->count > 0) {
         const struct pending_read *read = read_at(s->reads, 0);
         assert(read->epoch == s->epoch);
         if (read->round > confirmed) {
             break;
         }
-        if (!read_fits(s, read)) {
+        if (read->op != 0 && !answer_or_defer(s, read, names->data + names->first)) {
             return false;
-        }
-        if (read->op != 0 && read->bad_name) {
-            answer_bad_name(s, read, names->data + names->first);
-        } else if (read->op != 0 &&
-                   !(s->in_group && parked_take(s, read, names->data + names->first))) {
-            read_answer(s, read, names->data + names->first);
         }
         drop_oldest(s->reads);
     }
@@ -546,7 +558,7 @@ void reads_keep_principals(struct service *s)
 
 bool reads_wait(const struct service *s)
 {
-    return s->reads->count > 0;
+    return s->reads->count > 0 || levels_have_deferred(s);
 }
 
 static size_t names_size(const struct service *s)

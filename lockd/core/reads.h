@@ -62,7 +62,7 @@ bool reads_answer(struct service *s, uint64_t confirmed);
 void reads_lost(struct service *s);
 void reads_forget(struct service *s);
 void reads_keep_principals(struct service *s); /* See access_principal(). */
-bool reads_wait(const struct service *s); /* Does any read wait for its round? */
+bool reads_wait(const struct service *s); /* Is any linearizable read unanswered? */
 void reads_recycle(struct service *s);    /* No reply borrows anything any longer. */
 void reads_init(struct service *s);
 void reads_free(struct service *s);

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * lanes.h -- a FIFO queue for each client that has items, served round robin.
+ */
+#ifndef LOCKD_CORE_LANES_H
+#define LOCKD_CORE_LANES_H
+
+#include "lockd/core/core.h"
+#include "paxos/base/list.h"
+
+/* The caller embeds this in its items, and owns them. */
+struct lane_item {
+    struct lane_item *next;
+};
+
+struct lane {
+    struct hash_link by_client;
+    struct list at;
+    uint64_t client;
+    struct lane_item *first, *last;
+};
+
+struct lanes {
+    struct hash_table by_client;
+    struct list order; /* The lane at the front is served next. */
+};
+
+void lanes_init(struct lanes *all);
+bool lanes_has(const struct service *s, const struct lanes *all, uint64_t client);
+void lanes_push(struct service *s, struct lanes *all, uint64_t client, struct lane_item *item);
+
+/* NULL: there is no item.  lanes_pop() removes that item, and moves its lane to the back. */
+struct lane_item *lanes_front(const struct lanes *all);
+void lanes_pop(struct service *s, struct lanes *all);
+
+/* Removes the client's lane, and returns the chain of its items, or NULL. */
+struct lane_item *lanes_remove(struct service *s, struct lanes *all, uint64_t client);
+void lanes_end(struct service *s, struct lanes *all); /* There must be no item. */
+
+#endif
