@@ -73,7 +73,7 @@ enum zk_state {
 struct zk_connection {
     struct hash_link by_client;
     struct list all_at;
-    struct list ready_at;  /* In zookeeper.ready, .delayed or .readers, or in none. */
+    struct list ready_at;  /* In zookeeper.ready, .delayed, .costly or .readers, or in none. */
     struct list round_at;  /* In zookeeper.unasked or zookeeper.confirming, or in neither. */
     struct list output_at; /* In zookeeper.with_output, or in no list. */
     uint64_t client;
@@ -153,6 +153,8 @@ struct zookeeper {
     struct list with_output; /* Or closed. */
     struct list readers;     /* Their next request is a large read; see reads.c. */
     struct zk_reading *reading; /* NULL: the first of them hasn't begun. */
+    struct list costly;         /* Connections whose read needs a long attempt; see reads.c. */
+    struct zk_connection *costly_reader; /* The one that may make it now, or NULL. */
     uint64_t read_from_ms;      /* It lets writes pass until then; 0: they have had their turn. */
     uint32_t writes;            /* Of clients, on their way through the log. */
     uint64_t outstanding, masterships_lost;
@@ -309,6 +311,7 @@ void zk_sessions_drop(struct service *s); /* Call it when no connection has a se
 
 /* Serves the connections that are ready, as far as the turn has room. */
 void zk_serve_ready(struct service *s);
+void zk_serve_costly(struct service *s);
 
 /* Begins a packet with the head of the reply, and `room` bytes for results. */
 struct writer zk_reply_begin(struct service *s, struct zk_connection *c, const struct zk_request *q,
@@ -321,7 +324,7 @@ void zk_answer_command(struct service *s, struct zk_connection *c,
 /* ----------------------------------------------------------------- reads.c */
 
 /* Writes the whole reply to a read.  False: it is large, so the connection has joined
- * zookeeper.readers, and zk_continue_reading() is going to answer its waiting request. */
+ * zookeeper.costly or .readers, from where its waiting request is going to be answered. */
 bool zk_read(struct service *s, struct zk_connection *c, const struct zk_request *q,
              struct writer *ret_reply, enum zk_error *ret_error);
 void zk_continue_reading(struct service *s); /* Call it once in each turn. */

@@ -5,6 +5,10 @@
  * A reply must show one state of the tree.  So connections with a large read take turns, and new
  * writes of znodes wait while one of them reads.  The end of a session can still change the tree.
  * The read then goes to the back of the line, and begins again.
+ *
+ * A reply's size shows only while it is written, and one attempt may use most of a turn.  So while
+ * other connections wait, a read first gets a short attempt.  If that fails, it waits in
+ * zookeeper.costly for the long one, where it delays no ping, write or small read.
  */
 #include "lockd/core/znode/internal.h"
 
@@ -14,6 +18,8 @@
 enum {
     READ_ROOM = 256, /* The room for the first attempt to write a reply. */
     READ_GROWTH = 4, /* The factor between attempts. */
+    SHORT_ATTEMPT_BYTES = 64 * 1024,
+    SHORT_ATTEMPT_STEPS = 2048,
     STEP_COST = 64,  /* A step counts as this many bytes of output. */
     PIECE_BYTES = 256 * 1024,
     OUTLINE_FACTOR = 6, /* An outline is at most this many times as large as its request. */
@@ -34,12 +40,18 @@ struct zk_reading {
 bool zk_read(struct service *s, struct zk_connection *c, const struct zk_request *q,
              struct writer *ret_reply, enum zk_error *ret_error)
 {
-    const int64_t steps = s->zookeeper->stage_steps;
-    for (size_t room = READ_ROOM, tried = 0; tried < ZK_TURN_BYTES / 2;) {
+    struct zookeeper *z = s->zookeeper;
+    const bool others_wait = !list_empty(&z->ready) || !list_empty(&z->costly);
+    const bool is_short = others_wait && c != z->costly_reader;
+    const size_t room_max = is_short ? SHORT_ATTEMPT_BYTES : ZK_TURN_BYTES / 2;
+    const int64_t steps =
+        is_short && z->stage_steps > SHORT_ATTEMPT_STEPS ? SHORT_ATTEMPT_STEPS : z->stage_steps;
+    z->costly_reader = NULL;
+    for (size_t room = READ_ROOM, tried = 0; tried < room_max;) {
         struct znode_cursor cursor = {.steps = steps, .size_max = SIZE_MAX};
         struct writer w = zk_reply_begin(s, c, q, ZK_OK, room);
         *ret_error = znode_read_some(s->state, c->session->id, zk_identities(c), q, &cursor, &w);
-        s->zookeeper->turn_bytes += STEP_COST * (size_t)(steps - cursor.steps);
+        z->turn_bytes += STEP_COST * (size_t)(steps - cursor.steps);
         if (!w.failed && cursor.is_unfinished) {
             break;
         }
@@ -49,11 +61,11 @@ bool zk_read(struct service *s, struct zk_connection *c, const struct zk_request
             return true;
         }
         tried = w.capacity;
-        s->zookeeper->turn_bytes += w.size;
-        room = min_of(READ_GROWTH * tried, ZK_TURN_BYTES / 2);
+        z->turn_bytes += w.size;
+        room = min_of(READ_GROWTH * tried, room_max);
     }
     list_remove(&c->ready_at);
-    list_push_back(&s->zookeeper->readers, &c->ready_at);
+    list_push_back(is_short ? &z->costly : &z->readers, &c->ready_at);
     zk_mark_output(s, c); /* So that the buffer is freed. */
     return false;
 }

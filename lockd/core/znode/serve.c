@@ -214,7 +214,7 @@ static bool is_synced(struct service *s, struct zk_connection *c)
 
 static bool has_room_for_output(struct service *s, struct zk_connection *c)
 {
-    if (s->zookeeper->turn_bytes >= ZK_TURN_BYTES) {
+    if (s->zookeeper->turn_bytes >= ZK_TURN_BYTES && c != s->zookeeper->costly_reader) {
         delay(s, c, s->now_ms);
         return false;
     }
@@ -314,5 +314,20 @@ void zk_serve_ready(struct service *s)
            (c = LIST_FRONT(&z->ready, struct zk_connection, ready_at)) != NULL) {
         list_remove(&c->ready_at);
         serve_queue(s, c);
+    }
+}
+
+/* Serves at least one, so that other requests can't starve them. */
+void zk_serve_costly(struct service *s)
+{
+    struct zookeeper *z = s->zookeeper;
+    struct zk_connection *c;
+    for (bool has_room = true;
+         has_room && (c = LIST_FRONT(&z->costly, struct zk_connection, ready_at)) != NULL;
+         has_room = z->turn_bytes < ZK_TURN_BYTES) {
+        list_remove(&c->ready_at);
+        z->costly_reader = c;
+        serve_queue(s, c);
+        z->costly_reader = NULL;
     }
 }

@@ -23,6 +23,7 @@ void zookeeper_init(struct service *s)
     list_init(&z->unasked);
     list_init(&z->confirming);
     list_init(&z->with_output);
+    list_init(&z->costly);
     list_init(&z->readers);
     list_init(&z->gone);
     list_init(&z->newcomers);
@@ -178,6 +179,7 @@ void zookeeper_answer(struct service *s, uint64_t confirmed, struct service_outp
     zk_confirm_rounds(s, confirmed);
     zk_trigger_watches(s, z->stage_steps);
     zk_serve_ready(s);
+    zk_serve_costly(s);
     zk_continue_reading(s);
     zk_send_events(s);
     z->output_left = zk_send_output(s);
@@ -185,7 +187,8 @@ void zookeeper_answer(struct service *s, uint64_t confirmed, struct service_outp
     z->output.sends = z->sends;
     z->output.answers = z->answers;
     output->zookeeper = &z->output;
-    output->more = output->more || !list_empty(&z->ready) || !list_empty(&z->unasked) ||
+    output->more = output->more || !list_empty(&z->ready) || !list_empty(&z->costly) ||
+                   !list_empty(&z->unasked) ||
                    commands_unproposed(s) + backlog_count(s) > unproposed;
 }
 

@@ -80,6 +80,32 @@ static void test_writes_continue_when_the_reader_is_gone(void **state)
     cell_free(cell);
 }
 
+/* Each of these listings takes about a turn only to find that it is large. */
+static void test_small_requests_pass_a_crowd_of_listings(void **state)
+{
+    enum { CROWD = 200, TURNS_MAX = CROWD / 5 };
+    (void)state;
+    struct cell *cell = start_with_children();
+    const uint32_t first = connect_clients(cell, CROWD);
+    for (uint32_t client = first; client < first + CROWD; client++) {
+        ask(cell, client, ZK_GET_CHILDREN, "/d", /* number= */ false);
+    }
+    const uint64_t begun_ms = cell->now_ms;
+    ask(cell, READER, ZK_GET_DATA, "/d", /* number= */ false);
+    ask(cell, READER, ZK_SET_DATA, "/d", 0);
+    ask(cell, READER, ZK_PING, "", 0);
+    await_replies(cell, READER);
+    assert_in_range(cell->now_ms - begun_ms, 1, TURNS_MAX);
+
+    for (uint32_t client = first + 2; client < first + CROWD; client++) {
+        service_disconnected(cell->s, client);
+    }
+    await_replies(cell, first + 1);
+    struct packet reply = expect_reply(&cell->clients[first + 1], ZK_OK);
+    expect_names(&reply.results, "", 0, CHILDREN);
+    cell_free(cell);
+}
+
 static void ask_for_data(struct cell *cell, uint32_t count)
 {
     struct writer *w = begin(cell, ZK_MULTI_READ);
@@ -129,6 +155,7 @@ int main(void)
         cmocka_unit_test(test_listings_take_turns_with_writes),
         cmocka_unit_test(test_listing_begins_again_after_the_end_of_a_session),
         cmocka_unit_test(test_writes_continue_when_the_reader_is_gone),
+        cmocka_unit_test(test_small_requests_pass_a_crowd_of_listings),
         cmocka_unit_test(test_large_multi_read_leaves_in_pieces),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
