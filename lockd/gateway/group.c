@@ -31,9 +31,10 @@ static const char *pause_text(enum lease_pause pause)
         return "its cell was restored, and serves nothing until the group admits it again; "
                "not executed, run `lockctl group add`";
     case LEASE_PAUSE_RESERVED:
-    case LEASE_PAUSE_OUTRANKED:
         return "a transaction between cells is using the name; not executed, try again in a "
                "moment";
+    case LEASE_PAUSE_OUTRANKED:
+        return "other transactions between cells go first; not executed, try again in a moment";
     case LEASE_PAUSE_UNDECIDED:
         return "a transaction between cells has reserved the name, and waits for a cell; not "
                "executed, try again; `lockctl status` shows which one";

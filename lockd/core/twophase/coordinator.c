@@ -65,8 +65,41 @@ struct coordinated_txn *coordinator_add(struct service *s, struct twophase_id id
     return txn;
 }
 
+static uint64_t prepares_size(const struct coordinated_txn *txn)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 1; i < txn->count; i++) {
+        bytes += txn->voters[i].prepare.size;
+    }
+    return bytes;
+}
+
+/* Each link between cells has one queue, and each tick copies all unanswered PREPAREs into it.
+ * Without a limit, large ones would make all transactions miss their votes. */
+bool coordinator_admit(struct service *s, struct coordinated_txn *txn, struct bytes principal)
+{
+    enum { SMALL_BYTES = 1024, SENT_BYTES = 4 * 1024 * 1024, SMALL_USER_BYTES = SENT_BYTES / 8 };
+    struct shares *sent = &s->twophase->sent;
+    const uint64_t bytes = prepares_size(txn);
+    const bool is_small_user =
+        share_amount(share_find(sent, &sent->whole, principal)) < SMALL_USER_BYTES;
+    if (bytes <= (uint64_t)SMALL_BYTES * (txn->count - 1)) {
+        return true;
+    }
+    if (sent->whole.amount >= (is_small_user ? 2 * SENT_BYTES : SENT_BYTES)) {
+        return false;
+    }
+    txn->user = share_make(sent, &sent->whole, principal);
+    share_add(txn->user, bytes);
+    return true;
+}
+
 static void free_messages(struct service *s, struct coordinated_txn *txn)
 {
+    if (txn->user != NULL) {
+        (void)share_subtract(&s->twophase->sent, txn->user, prepares_size(txn));
+        txn->user = NULL;
+    }
     owned_free(s, &txn->outline);
     for (uint32_t i = 0; i < txn->count; i++) {
         owned_free(s, &txn->voters[i].prepare);

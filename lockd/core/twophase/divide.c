@@ -181,7 +181,8 @@ enum queued divide_start(struct service *s, const struct service_request *reques
     start->twophase.silent_cell = find_silent(s, coordinated);
     if (start->twophase.refusal == LEASE_OK &&
         (start->twophase.silent_cell != 0 || hold_pauses_transactions(s) ||
-         !precedence_admits_command(s, coordinated->rank, start))) {
+         !precedence_admits_command(s, coordinated->rank, start) ||
+         !coordinator_admit(s, coordinated, start->principal))) {
         start->twophase.refusal = LEASE_PAUSED;
     }
     if (start->twophase.refusal != LEASE_OK) {

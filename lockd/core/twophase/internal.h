@@ -21,6 +21,7 @@
 #include "lockd/core/commands.h"
 #include "lockd/core/twophase/twophase.h"
 #include "paxos/base/list.h"
+#include "paxos/base/shares.h"
 
 enum {
     /* The interval at which unanswered messages are sent again. */
@@ -120,6 +121,7 @@ struct coordinated_txn {
     struct conflict conflict;
     struct twophase_layout layout;
     struct owned_buffer outline;
+    struct share *user; /* In twophase.sent, where the PREPAREs count until they are freed. */
     uint32_t count;
     struct voter voters[];
 };
@@ -166,6 +168,7 @@ struct twophase {
     uint64_t numbers; /* The number of the last transaction that was started here. */
     struct hash_table by_id;
     struct list all;
+    struct shares sent;  /* Bytes in the PREPAREs of started transactions, by principal. */
     struct list waiting; /* Oldest first. */
     uint32_t waiting_count;
     struct name_user users[TWOPHASE_USERS];
@@ -243,7 +246,8 @@ enum lease_pause twophase_pause_of(const struct service *s,
 /* ----------------------------------------------------------------- divide.c */
 
 /* Queues START, which prepares the coordinator's own share.  If a participant doesn't answer, a
- * backup holds the cell, or a conflicting request has priority, START only logs a refusal.
+ * backup holds the cell, a conflicting request has priority, or too many large transactions are
+ * under way, START only logs a refusal.
  * Returns QUEUE_REFUSED after any refusal, and has then freed `coordinated`. */
 enum queued divide_start(struct service *s, const struct service_request *request,
                          struct lease_command *start, struct coordinated_txn *coordinated);
@@ -266,6 +270,9 @@ uint64_t conflicts_wake_ms(const struct service *s);
 struct coordinated_txn *coordinator_add(struct service *s, struct twophase_id id,
                                         uint32_t voters);
 struct coordinated_txn *coordinator_find(const struct service *s, struct twophase_id id);
+
+/* Counts the transaction's PREPAREs as sent.  False: they are large, and must be retried later. */
+bool coordinator_admit(struct service *s, struct coordinated_txn *txn, struct bytes principal);
 void coordinator_remove(struct service *s, struct coordinated_txn *txn);
 
 /* Sends PREPARE to each participant that hasn't voted yet. */

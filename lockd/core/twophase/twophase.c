@@ -364,6 +364,7 @@ void twophase_lost(struct service *s)
 void twophase_init(struct service *s)
 {
     s->twophase = module_new(s, sizeof *s->twophase);
+    s->twophase->sent.allocator = table_allocator(s);
     list_init(&s->twophase->all);
     list_init(&s->twophase->waiting);
     list_init(&s->twophase->parked);
@@ -374,6 +375,7 @@ void twophase_free(struct service *s)
     struct twophase *all = s->twophase;
     twophase_lost(s);
     table_end(s, &all->by_id);
+    shares_clear(&all->sent);
     if (all->relays != NULL) {
         table_free(s, all->relays, all->relays_capacity, sizeof *all->relays);
     }

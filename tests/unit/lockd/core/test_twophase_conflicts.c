@@ -120,6 +120,50 @@ static void a_retry_does_not_overtake_its_waiting_original(void **state)
     scene_free(s);
 }
 
+/* Returns true if the transaction has started.  Its PREPARE is lost. */
+static bool start_sized(struct scene *s, const char *principal, size_t size)
+{
+    static const uint8_t content[LEASE_CONTENT_MAX];
+    char east[32], west[32];
+    struct service_request request = about(OP_NODE_TXN, "");
+    snprintf(east, sizeof east, "/ls/g/d/%u", (unsigned)request.tag);
+    snprintf(west, sizeof west, "/ls/g/w/%u", (unsigned)request.tag);
+    struct service_request puts[] = {about(OP_NODE_PUT, east), about(OP_NODE_PUT, west)};
+    puts[1].content = bytes_of(content, size);
+    const struct service_txn txn = {.then = puts, .then_count = 2};
+    request.txn = &txn;
+    request.principal = word(principal);
+    submit(s->east, await_master(s->east), &request);
+    settle_delayed(s->east);
+    if (!is_open(s->east, request.tag)) {
+        assert_paused(s->east, request.tag, LEASE_PAUSE_OUTRANKED);
+    }
+    return is_open(s->east, request.tag);
+}
+
+static void large_txns_leave_room_for_small_ones_and_for_other_users(void **state)
+{
+    (void)state;
+    struct pair p = pair_start(1);
+    cell_free(p.east);
+    p.east = cell_new(1);
+    p.east->bytes_max = p.east->value_max = 4 * LEASE_CONTENT_MAX;
+    replica_start(p.east, 0);
+    struct scene *s = scene_of(group_of(p));
+    for (int round = 0; round < 2; round++) {
+        s->east->look = NULL;
+        for (int i = 0; i < 20; i++) {
+            assert_int_equal(start_sized(s, "greedy", LEASE_CONTENT_MAX), i < 16);
+        }
+        assert_true(start_sized(s, "greedy", 100));
+        assert_true(start_sized(s, "modest", LEASE_CONTENT_MAX));
+        pass(s->east, 3000); /* They time out, and no longer count. */
+        s->east->look = record_output;
+        greet(s);
+    }
+    scene_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -127,6 +171,7 @@ int main(void)
         cmocka_unit_test(only_a_shared_name_makes_a_txn_wait),
         cmocka_unit_test(a_stuck_predecessor_ends_the_wait),
         cmocka_unit_test(the_number_of_waiting_txns_is_limited),
+        cmocka_unit_test(large_txns_leave_room_for_small_ones_and_for_other_users),
         cmocka_unit_test(a_wait_ends_with_its_client_or_the_mastership),
         cmocka_unit_test(a_retry_does_not_overtake_its_waiting_original),
     };
