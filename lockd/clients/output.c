@@ -236,5 +236,9 @@ void worker_take_replies(struct worker *w)
             take_reply(w, batch);
         }
         channel_release(w->replies, batch);
+        /* The loop may add batches as fast as they are taken, so the turn's end may be far off. */
+        if (conns_are_overdrawn(w->conns)) {
+            conns_flush(w->conns);
+        }
     }
 }

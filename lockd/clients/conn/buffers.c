@@ -35,6 +35,11 @@ void conns_set_buffered_max(struct conns *all, uint64_t bytes)
     all->buffered_max = bytes;
 }
 
+bool conns_are_overdrawn(const struct conns *all)
+{
+    return all->buffered > all->buffered_max;
+}
+
 bool conn_may_overdraw(const struct conn *c)
 {
     struct conns *all = c->all;
@@ -71,7 +76,7 @@ void conn_kill_overdrawn(struct conn *c)
 static size_t size_of_buffers(const struct conn *c)
 {
     const bool keeps_output = conn_unsent(c) > CONN_SMALL_BUFFER || ev_is_active(&c->writer);
-    return c->in_capacity + c->record_bytes +
+    return c->in_capacity + c->record_bytes + c->sealed_bytes +
            (keeps_output ? c->out.capacity + c->shared_unsent : 0);
 }
 

@@ -229,6 +229,9 @@ void conns_set_full(struct conns *all, bool is_full);
 /* Replaces this worker's share of config.buffered_max.  Any thread may call this. */
 void conns_set_buffered_max(struct conns *all, uint64_t bytes);
 
+/* Returns true if the buffers exceed that share.  conns_flush() then makes room. */
+bool conns_are_overdrawn(const struct conns *all);
+
 /* True if one system call reads, or writes to, many connections. */
 bool conns_use_batches(const struct conns *all);
 

@@ -106,6 +106,7 @@ struct conn {
     struct handshake_step *step;        /* Not NULL: only another thread may use `tls`. */
     int64_t admitted_until_s;        /* The Unix time at which a certificate expires. */
     size_t sealed;                   /* Unsent bytes of the stream's output. */
+    size_t sealed_bytes;             /* Its buffer for those, once a send has left some. */
     size_t record_bytes;             /* Its buffer for an unfinished record; 0: there is none. */
     bool dirty, held, no_request; /* Whether it is in these lists. */
     bool queued, awaited;         /* The same for conns.shaking and conns.awaited. */

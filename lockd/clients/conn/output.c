@@ -264,8 +264,8 @@ static void on_sent(struct conn *c, ssize_t sent, uint64_t now_ms)
         conn_kill(c, strerror((int)-sent));
         return;
     }
-    if (sent > 0 && c->tls != NULL) {
-        conn_tls_sent(c, (size_t)sent);
+    if (c->tls != NULL) {
+        conn_tls_sent(c, sent > 0 ? (size_t)sent : 0);
     } else if (sent > 0) {
         conn_mark_sent(c, (size_t)sent);
     }

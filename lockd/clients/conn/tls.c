@@ -18,6 +18,7 @@
 #include "lockd/os/clock.h"
 #include "lockd/os/handshake_thread.h"
 #include "lockd/os/trace.h"
+#include "paxos/base/min_max.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -118,15 +119,20 @@ void conn_tls_connect(struct conn *c, const char *uri, struct tls_ticket *ticket
     await_client(c);
 }
 
+static void count_buffer(struct conn *c, size_t *counted, size_t bytes)
+{
+    const size_t before = *counted;
+    *counted = bytes;
+    c->all->buffered += bytes - before;
+    if (bytes > before) {
+        conns_note_growth(c->all, bytes);
+    }
+}
+
 /* An unfinished record is input like an unfinished line. */
 static void count_record(struct conn *c, bool is_held)
 {
-    const size_t before = c->record_bytes;
-    c->record_bytes = is_held ? TLS_HELD_MAX : 0;
-    c->all->buffered += c->record_bytes - before;
-    if (c->record_bytes > before) {
-        conns_note_growth(c->all, c->record_bytes);
-    }
+    count_buffer(c, &c->record_bytes, is_held ? TLS_HELD_MAX : 0);
 }
 
 void conn_tls_free(struct conn *c)
@@ -149,6 +155,7 @@ void conn_tls_free(struct conn *c)
     c->tls = NULL;
     c->tls_context = NULL;
     c->sealed = 0;
+    count_buffer(c, &c->sealed_bytes, /* bytes= */ 0);
 }
 
 static void update_sealed(struct conn *c)
@@ -379,8 +386,10 @@ struct iovec conn_tls_seal(struct conn *c)
 
 void conn_tls_sent(struct conn *c, size_t size)
 {
+    const size_t held = max_of(c->sealed_bytes, c->sealed); /* It is freed only as a whole. */
     tls_stream_sent(c->tls, size);
     c->sealed -= size;
+    count_buffer(c, &c->sealed_bytes, c->sealed > 0 ? held : 0);
 }
 
 bool conn_tls_end(struct conn *c)

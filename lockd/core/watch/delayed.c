@@ -13,7 +13,8 @@
  *     DELAYED_UNCOUNTED_BYTES          further requests count as outstanding, so the connection
  *                                      is read more slowly
  *     DELAYED_CLIENT_BYTES, or         the client's watches end, and the replies are sent
- *     DELAYED_BYTES_MAX in all
+ *     DELAYED_BYTES_MAX in all, or an
+ *     eighth of the free memory
  *
  * The events can't be forced out instead, because even one gap for each watch may be more than a
  * turn can send.  Nor can the request be executed later: under steady writes a connection may never
@@ -25,6 +26,7 @@
 #include "lockd/core/core.h"
 #include "lockd/core/read_levels.h"
 
+#include "paxos/base/shares.h"
 #include "paxos/base/pure.h"
 
 enum {
@@ -317,12 +319,15 @@ void delayed_flush(struct service *s, struct watcher *c, bool answer)
 void delayed_limit(struct service *s)
 {
     struct watches *all = s->watches;
+    const uint64_t limit =
+        s->free_memory == 0 ? DELAYED_BYTES_MAX : budget_fit(DELAYED_BYTES_MAX, s->free_memory / 8);
     for (struct list *at = all->delaying.next, *next;
-         at != &all->delaying && all->delayed_bytes > DELAYED_CLIENT_BYTES; at = next) {
+         at != &all->delaying && all->delayed_bytes > min_of(DELAYED_CLIENT_BYTES, limit);
+         at = next) {
         next = at->next;
         struct watcher *c = LIST_ELEMENT(at, struct watcher, delaying);
         if (c->delayed_bytes > DELAYED_CLIENT_BYTES ||
-            (all->delayed_bytes > DELAYED_BYTES_MAX &&
+            (all->delayed_bytes > limit &&
              c->delayed_bytes >= all->delayed_bytes / all->delaying_count)) {
             watcher_end(s, c);
         }

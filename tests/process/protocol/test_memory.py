@@ -241,6 +241,24 @@ def _():
         assert master.peak_rss_kib() <= 256 * 1024, master.peak_rss_kib()
 
 
+@case("unread replies of ZooKeeper's clients stay within the memory when threads send them")
+def _():
+    with Cell(count=1, plain=True, zookeeper=True, memory_limit_mib=128, io_threads=2) as cell, \
+            contextlib.ExitStack() as stack:
+        master = cell.start()
+        stack.enter_context(znodes.connect(master)).ok(zk.create("/large", b"x" * 1_000_000))
+        hung = [stack.enter_context(zk.Client(master.zookeeper)) for _ in range(400)]
+        master.pause()
+        for client in hung:
+            client.send(*[zk.get_data("/large")] * 8)
+        master.resume()
+        wait_for("a refusal", lambda: "buffers of all connections" in master.log())
+        for client in hung:
+            with contextlib.suppress(OSError):
+                client.socket.recv(1, socket.MSG_PEEK)
+        assert master.peak_rss_kib() <= 128 * 1024, master.peak_rss_kib()
+
+
 @case("unread listings are cut with a last line when buffers are short, and cost no session")
 def _():
     with Cell(count=1, plain=True, zookeeper={"all_words": True}, memory_limit_mib=96) as cell, \

@@ -224,6 +224,31 @@ static void a_request_and_its_reply_pass(void **state)
     close_client(&r);
 }
 
+static void unsent_records_count_as_buffers(void **state)
+{
+    static const char text[CONN_READ_SIZE];
+    const int socket_bytes = 4096;
+    struct world *w = *state;
+    struct remote r = connect_client(w);
+    shake_hands(w, &r);
+    char content[8192];
+    exchange(&r, content, sizeof content);
+    turn(w);
+    struct conn *c = conn_find(w->conns, w->last);
+    assert_int_equal(setsockopt(c->fd, SOL_SOCKET, SO_SNDBUF, &socket_bytes, sizeof(int)), 0);
+    conn_append(c, text, sizeof text);
+    while (c->sealed < sizeof text / 2) {
+        turn(w);
+    }
+    assert_true(w->conns->buffered > c->out.capacity + sizeof text);
+    while (conn_unsent(c) > 0) {
+        assert_true(read(r.fd, content, sizeof content) > 0);
+        turn(w);
+    }
+    assert_in_range(w->conns->buffered - w->conns->spares_bytes, 0, CONN_SMALL_BUFFER);
+    close_client(&r);
+}
+
 /* The names of a certificate, and the principal that it stands for. */
 static void certificates_name_principals(void **state)
 {
@@ -376,6 +401,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(stalled_handshakes_have_a_limit, open_world,
                                         close_world),
         cmocka_unit_test_setup_teardown(a_handshake_has_a_deadline, open_world, close_world),
+        cmocka_unit_test_setup_teardown(unsent_records_count_as_buffers, open_world, close_world),
         cmocka_unit_test_setup_teardown(certificates_name_principals, open_world, close_world),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -674,9 +674,8 @@ static void a_reply_that_waits_too_long_follows_gaps(void **state)
     assert_true(events[1] < events[0]);
 }
 
-static void delayed_replies_have_a_limit(void **state)
+static void assert_delayed_replies_end_at(size_t limit_mib, uint64_t free_mib)
 {
-    (void)state;
     static char large[LEASE_CONTENT_MAX];
     memset(large, 'x', sizeof large - 1);
     struct fanout *f = fanout_start();
@@ -685,9 +684,10 @@ static void delayed_replies_have_a_limit(void **state)
     execute(f, OP_NODE_PUT, W("d/0"), large);
     const size_t allocated = f->cell->allocated;
     const uint64_t first = f->tag + 1;
+    service_set_free(f->s, PAXOS_MEMORY_LOW, free_mib << 20);
     while (f->clients[1].ends == 0) {
         assert_null(answer_to(f->cell, first));
-        assert_in_range(f->cell->allocated, 0, allocated + 25 * 1024 * 1024);
+        assert_in_range(f->cell->allocated, 0, allocated + ((limit_mib + 1) << 20));
         (void)request(f, OP_NODE_GET, 1, W("d/0"), NULL);
         step(f);
     }
@@ -704,6 +704,13 @@ static void delayed_replies_have_a_limit(void **state)
     service_slow(f->s, 1, false);
     finish(f);
     fanout_free(f);
+}
+
+static void delayed_replies_have_a_limit(void **state)
+{
+    (void)state;
+    assert_delayed_replies_end_at(/* limit_mib= */ 24, /* free_mib= */ 1000);
+    assert_delayed_replies_end_at(/* limit_mib= */ 5, /* free_mib= */ 40);
 }
 
 /* --------------------------------------------------------------------- ends */
