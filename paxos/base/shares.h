@@ -96,10 +96,12 @@ struct share_request {
  * it.  Small parts of a large user get half of the reserve in the same way. */
 bool shares_admit(const struct share_request *request);
 
-/* Lowers a limit for buffers to the memory that is available for them, but not below 4 MiB. */
+enum { BUDGET_BUFFERS_MIN = 4 * 1024 * 1024 };
+
+/* Lowers a limit for buffers to the memory that is available for them, but not below that. */
 static inline uint64_t budget_fit(uint64_t limit, uint64_t available)
 {
-    return min_of(limit, max_of(available, UINT64_C(4) << 20));
+    return min_of(limit, max_of(available, BUDGET_BUFFERS_MIN));
 }
 
 #endif

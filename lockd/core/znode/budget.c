@@ -119,7 +119,9 @@ static uint64_t buffered_by(const struct zk_connection *c)
 void zk_budget_overdraw(struct service *s, struct zk_connection *c)
 {
     struct zookeeper *z = s->zookeeper;
-    if (z->overdraft_max == 0 && buffered_by(c) > ZK_OUTPUT_FIRST) {
+    /* A little queue_max_bytes mustn't close a few clients whose writes wait for it. */
+    const uint64_t allowed = z->buffered > BUDGET_BUFFERS_MIN ? ZK_OUTPUT_FIRST : ZK_OUTPUT_PAUSE;
+    if (z->overdraft_max == 0 && buffered_by(c) > allowed) {
         z->overdraft_max = z->buffered + zk_budget_buffers(s) / 4 + ZK_TURN_BYTES;
     } else if (z->buffered > z->overdraft_max && buffered_by(c) > ZK_OUTPUT_PAUSE) {
         zk_refuse(s, c, ZK_BUFFERS_FULL);
