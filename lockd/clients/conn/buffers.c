@@ -2,11 +2,11 @@
  *
  * buffers.c -- lets a shortage of buffers fall on its cause.
  *
- * A connection that needs a large buffer beyond buffered_max may overdraw that by a quarter.  At
- * the end of the turn, the connections of the user that has buffered the most are closed instead.
- * Before that, unused room is freed, and the unread answers to four-letter words are cut, because
- * no session depends on them.  Shares are computed only then, and for reports while half of the
- * limit is used, so ordinary traffic doesn't pay for them.
+ * A connection that needs a large buffer beyond buffered_max may overdraw that by a quarter, and
+ * by more if another user or host has buffered the most.  At the end of the turn, the connections
+ * of that user are closed instead.  Before that, unused room is freed, and the unread answers to
+ * four-letter words are cut, because no session depends on them.  Shares are computed only while
+ * half of the limit is used, so ordinary traffic doesn't pay for them.
  */
 #include "lockd/clients/conn/forward.h"
 
@@ -38,15 +38,6 @@ void conns_set_buffered_max(struct conns *all, uint64_t bytes)
 bool conns_are_overdrawn(const struct conns *all)
 {
     return all->buffered > all->buffered_max;
-}
-
-bool conn_may_overdraw(const struct conn *c)
-{
-    struct conns *all = c->all;
-    if (all->overdraft_max == 0 && !c->stranger) { /* Small buffers may be far beyond the limit. */
-        all->overdraft_max = all->buffered + all->buffered_max / 4;
-    }
-    return !c->stranger && all->buffered <= all->overdraft_max;
 }
 
 void conns_note_growth(struct conns *all, size_t bytes)
@@ -137,6 +128,35 @@ static struct conn_buffers find_largest_user(struct conns *all, uint64_t used)
     return use;
 }
 
+/* The largest user may spend the whole overdraft within a turn, before the others are read. */
+static uint64_t overdraft_for(const struct conn *c)
+{
+    struct conns *all = c->all;
+    if (all->buffered <= all->overdraft_max) {
+        return all->overdraft_max;
+    }
+    if (!all->knows_largest) {
+        const struct conn *largest = conn_find(all, find_largest_user(all, all->buffered).client);
+        all->knows_largest = true;
+        all->largest_user = largest == NULL ? 0 : largest->user;
+        all->largest_host = largest == NULL ? 0 : largest->host;
+    }
+    const uint64_t more = max_of(all->buffered_max / 8, CONN_BUFFERED_MIN / 2);
+    const struct conn *owner = owner_of(c);
+    return all->overdraft_max + (owner->user != all->largest_user   ? 2 * more
+                                 : owner->host != all->largest_host ? more
+                                                                    : 0);
+}
+
+bool conn_may_overdraw(const struct conn *c)
+{
+    struct conns *all = c->all;
+    if (all->overdraft_max == 0 && !c->stranger) { /* Small buffers may be far beyond the limit. */
+        all->overdraft_max = all->buffered + all->buffered_max / 4;
+    }
+    return !c->stranger && all->buffered <= overdraft_for(c);
+}
+
 void conns_report_buffers(struct conns *all)
 {
     const uint64_t used = all->buffered - all->spares_bytes;
@@ -220,6 +240,7 @@ void conns_shed_buffers(struct conns *all)
     /* Somewhat more than necessary, so that the next turn needn't count again. */
     const uint64_t limit = all->buffered_max, goal = limit - limit / 8;
     all->overdraft_max = all->overdrawn = 0;
+    all->knows_largest = false;
     while (all->spares_count > 0) {
         struct wire_buffer *unused = &all->spares[--all->spares_count];
         all->buffered -= unused->capacity;

@@ -265,6 +265,7 @@ struct conns *conns_new(struct ev_loop *loop, const struct config *config, uint3
     all->config = config;
     const uint64_t left = descriptors_left(config), most = min_of(left, config->clients_max);
     all->clients_max = (uint32_t)((most + workers - 1) / workers);
+    all->replica_max = (uint32_t)most;
     all->spare_max = (uint32_t)max_of(min_of((left - most) / workers, CONN_SPARE_PLACES_MAX),
                                       CONN_SPARE_PLACES_MIN);
     all->buffered_max = config->buffered_max / workers;

@@ -164,6 +164,8 @@ struct conns {
     struct list asking;          /* For conns_ask_for_places(). */
     uint32_t spare_count, spare_max;
     uint64_t overdraft_max; /* For `buffered` in this turn; 0: no connection has overdrawn. */
+    bool knows_largest;     /* This turn has found the two below. */
+    uint64_t largest_user, largest_host;
     uint64_t overdrawn;     /* By conns_note_growth().  If that is much, the turn stops reading. */
     /* Handshakes: with input that waits for its turn; and those that wait for their clients,
      * oldest first. */
@@ -175,7 +177,8 @@ struct conns {
     struct handshake_thread *handshake_thread; /* NULL, like `content`. */
     char *content;       /* For decrypted input; NULL: there was no connection with TLS. */
     atomic_bool is_full;          /* See conns_set_full(). */
-    uint32_t clients_max;         /* As configured, or fewer if descriptors are scarce. */
+    uint32_t replica_max;         /* config.clients_max, or fewer if descriptors are scarce. */
+    uint32_t clients_max;         /* This worker's share of those. */
     bool reported_buffers; /* The last call of handler.buffers had a user. */
     _Atomic uint64_t buffered_max; /* Bytes in the buffers of all connections. */
     struct tags *tags;

@@ -141,7 +141,7 @@ static void describe_limit(const struct conns *all, const char *replica,
     }
     snprintf(ret_detail, WIRE_DETAIL_MAX,
              "%s has too many connections: at most %u (clients_max); try again later", replica,
-             all->clients_max);
+             all->replica_max);
 }
 
 static void log_refusal(const char *from)

@@ -45,6 +45,8 @@ def _():
         assert "user" not in budget(host, "connections")
         leak(stack, lambda: native(master, "leaky"))
         assert all(map(is_open, [*others, host, leaked[0]]))
+        with master.connect(principal="leaky") as refused:
+            assert f"at most {LIMIT} (" in refusal(refused, "cell.status").message
         assert "the principal leaky, mostly from 127." in ok(cell.admin("health"))
         said = ok(cell.lockctl("health"))
         assert "client connections" in said and "leaky" not in said, said

@@ -100,12 +100,30 @@ static void full_buffers_first_lose_their_unused_room(void **state)
     assert_int_equal(fill_buffers(*state, 64, text, sizeof text), 0);
 }
 
+/* All connections need their buffers in one turn, and the largest user's come first. */
+static void the_largest_user_does_not_spend_the_overdraft_of_others(void **state)
+{
+    enum { GREEDY = 16, BYTES = CONN_BUFFERED_MIN / 8, FIRST = 100 };
+    struct world *w = *state;
+    struct conn *c = NULL;
+    conns_set_buffered_max(w->conns, CONN_BUFFERED_MIN);
+    for (uint64_t i = 0; i < GREEDY + 2; i++) {
+        c = conn_new(w->conns, FIRST + i, dup(w->fd[0]));
+        conn_set_user(c, i <= GREEDY ? "greedy" : "modest");
+        conn_set_host(c, i < GREEDY ? "10.0.0.1:1" : "10.0.0.2:1");
+        const bool is_open = conn_reserve_input(c, i == GREEDY ? 4 * BYTES : BYTES);
+        assert_true(is_open || i < GREEDY);
+        assert_true(!is_open || i != GREEDY - 1);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         IN_A_WORLD(a_client_without_principal_gets_half_of_the_buffers),
         IN_A_WORLD(full_buffers_close_connections_of_the_largest_user),
         IN_A_WORLD(full_buffers_first_lose_their_unused_room),
+        IN_A_WORLD(the_largest_user_does_not_spend_the_overdraft_of_others),
     };
     return cmocka_run_group_tests_name("conn_buffers", tests, NULL, NULL);
 }
