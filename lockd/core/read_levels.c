@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * read_levels.c -- reads below linearizable, and the age of the state.
+ * read_levels.c -- reads below linearizable, reads that wait for room, and the age of the state.
  *
  *     lease       From the master, while a majority is still bound by its promise to follow
  *                 no other replica.  Everything acknowledged by then was acknowledged by this

@@ -155,8 +155,6 @@ struct conn_output {
 
 enum conn_standing { CONN_ORDINARY, CONN_OPERATOR, CONN_NO_RIGHT };
 
-/* Callbacks for requests and for the end of a connection.  `client` is a number that is never
- * reused.  The request is borrowed for the call. */
 /* How much of its share of buffered_max a worker uses, and which user has the most. */
 struct conn_buffers {
     uint64_t used, limit; /* Both 0: less than half is used. */
@@ -164,6 +162,8 @@ struct conn_buffers {
     uint64_t user_bytes;
 };
 
+/* Callbacks for requests and for the end of a connection.  `client` is a number that is never
+ * reused.  The request is borrowed for the call. */
 struct conns_handler {
     /* A new client, before all other calls for it.  Only from clients.h; may be NULL. */
     void (*accepted)(void *context, uint64_t client, const struct address *from);

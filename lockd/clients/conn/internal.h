@@ -164,9 +164,9 @@ struct conns {
     struct list asking;          /* For conns_ask_for_places(). */
     uint32_t spare_count, spare_max;
     uint64_t overdraft_max; /* For `buffered` in this turn; 0: no connection has overdrawn. */
+    uint64_t overdrawn;     /* By conns_note_growth().  If that is much, the turn stops reading. */
     bool knows_largest;     /* This turn has found the two below. */
     uint64_t largest_user, largest_host;
-    uint64_t overdrawn;     /* By conns_note_growth().  If that is much, the turn stops reading. */
     /* Handshakes: with input that waits for its turn; and those that wait for their clients,
      * oldest first. */
     struct list shaking, awaited;
@@ -179,7 +179,7 @@ struct conns {
     atomic_bool is_full;          /* See conns_set_full(). */
     uint32_t replica_max;         /* config.clients_max, or fewer if descriptors are scarce. */
     uint32_t clients_max;         /* This worker's share of those. */
-    bool reported_buffers; /* The last call of handler.buffers had a user. */
+    bool reported_buffers;        /* The last call of handler.buffers had a user. */
     _Atomic uint64_t buffered_max; /* Bytes in the buffers of all connections. */
     struct tags *tags;
     struct wire_memory memory;
@@ -266,8 +266,8 @@ bool conn_may_overdraw(const struct conn *c);
 /* Call it instead when a buffer has grown that isn't refused: a small one, or a word's answer. */
 void conns_note_growth(struct conns *all, size_t bytes);
 void conns_shed_buffers(struct conns *all); /* At the end of a turn, after an overdraft. */
-void conns_report_buffers(struct conns *all);
-void conn_kill_overdrawn(struct conn *c);
+void conns_report_buffers(struct conns *all); /* See conns_handler.buffers. */
+void conn_kill_overdrawn(struct conn *c);     /* Closes it, because the buffers are full. */
 
 /* conn.c */
 
