@@ -33,8 +33,9 @@ static void free_lane(struct service *s, struct lanes *all, struct lane *lane)
     module_free(s, lane, sizeof *lane);
 }
 
-void lanes_init(struct lanes *all)
+void lanes_init(struct lanes *all, size_t share)
 {
+    all->share = share;
     list_init(&all->order);
 }
 
@@ -62,13 +63,15 @@ struct lane_item *lanes_front(const struct lanes *all)
     return list_empty(&all->order) ? NULL : LIST_ELEMENT(all->order.next, struct lane, at)->first;
 }
 
-void lanes_pop(struct service *s, struct lanes *all)
+void lanes_pop(struct service *s, struct lanes *all, size_t cost)
 {
     struct lane *lane = LIST_ELEMENT(all->order.next, struct lane, at);
     lane->first = lane->first->next;
+    lane->spent += cost;
     if (lane->first == NULL) {
         free_lane(s, all, lane);
-    } else {
+    } else if (lane->spent >= all->share) {
+        lane->spent = 0;
         list_remove(&lane->at);
         list_push_back(&all->order, &lane->at);
     }

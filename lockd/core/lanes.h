@@ -17,21 +17,24 @@ struct lane {
     struct hash_link by_client;
     struct list at;
     uint64_t client;
+    size_t spent; /* Since it has come to the front. */
     struct lane_item *first, *last;
 };
 
 struct lanes {
     struct hash_table by_client;
     struct list order; /* The lane at the front is served next. */
+    size_t share;
 };
 
-void lanes_init(struct lanes *all);
+/* A lane stays at the front until its items have cost `share`. */
+void lanes_init(struct lanes *all, size_t share);
 bool lanes_has(const struct service *s, const struct lanes *all, uint64_t client);
 void lanes_push(struct service *s, struct lanes *all, uint64_t client, struct lane_item *item);
 
-/* NULL: there is no item.  lanes_pop() removes that item, and moves its lane to the back. */
+/* NULL: there is no item.  lanes_pop() removes that item. */
 struct lane_item *lanes_front(const struct lanes *all);
-void lanes_pop(struct service *s, struct lanes *all);
+void lanes_pop(struct service *s, struct lanes *all, size_t cost);
 
 /* Removes the client's lane, and returns the chain of its items, or NULL. */
 struct lane_item *lanes_remove(struct service *s, struct lanes *all, uint64_t client);

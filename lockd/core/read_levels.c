@@ -21,6 +21,7 @@
  *
  * A read of any level whose answer doesn't fit into its turn waits in its client's *lane*, and the
  * lanes take turns.  So a client's read doesn't wait for all the large reads that came before it.
+ * While there are lanes, only the small reads of other clients pass them.
  */
 #include "lockd/core/read_levels.h"
 
@@ -34,7 +35,12 @@
 
 #include "paxos/base/pure.h"
 
-enum { DEFERRED_READ_BYTES = 256 }; /* Memory for each of config.reads_max linearizable reads. */
+enum {
+    DEFERRED_READ_BYTES = 256, /* Memory for each of config.reads_max linearizable reads. */
+    /* A lane gets this much in each round, which is all that a connection may expect at once. */
+    LANE_SHARE_BYTES = 256 * 1024,
+    REPLY_BYTES = 256, /* What any reply costs. */
+};
 
 struct levels {
     struct level_read *first; /* The reads that are in no lane, in the order of arrival. */
@@ -291,7 +297,7 @@ static bool answer_new(struct service *s, const struct view *view)
         if (verdict == WAITS) {
             wait_for(q, r);
             link = &(*link)->next;
-        } else if (verdict == ANSWERED && levels_must_defer(s, &r->read)) {
+        } else if (verdict == ANSWERED && levels_must_defer(s, &r->read, r->names)) {
             lanes_push(s, &q->lanes, r->read.client, &unlink_read(q, link)->in_lane);
         } else if (verdict != ANSWERED && ++refused > REPLIES_STEP) {
             q->check_all = true;
@@ -306,9 +312,13 @@ static bool answer_new(struct service *s, const struct view *view)
 
 /* --------------------------------------------------------------------- lanes */
 
-bool levels_must_defer(const struct service *s, const struct pending_read *read)
+bool levels_must_defer(struct service *s, const struct pending_read *read, const uint8_t *names)
 {
-    return !read_fits(s, read) || lanes_has(s, &s->levels->lanes, read->client);
+    const struct lanes *lanes = &s->levels->lanes;
+    if (lanes_front(lanes) == NULL && read_fits(s, read)) {
+        return false;
+    }
+    return lanes_has(s, lanes, read->client) || !read_passes(s, read, names);
 }
 
 bool levels_defer(struct service *s, const struct pending_read *read, const uint8_t *names)
@@ -332,11 +342,6 @@ bool levels_have_deferred(const struct service *s)
     return s->levels->deferred_bytes > 0;
 }
 
-bool levels_lanes_go_first(const struct service *s)
-{
-    return s->turn % 2 == 0 && lanes_front(&s->levels->lanes) != NULL;
-}
-
 static bool answer_lanes(struct service *s, const struct view *view)
 {
     struct levels *q = s->levels;
@@ -346,13 +351,17 @@ static bool answer_lanes(struct service *s, const struct view *view)
         if (count == REPLIES_STEP || (verdict == ANSWERED && !read_fits(s, &r->read))) {
             return false;
         }
-        lanes_pop(s, &q->lanes);
         if (verdict == WAITS) { /* The master's lease has run out meanwhile. */
+            lanes_pop(s, &q->lanes, /* cost= */ 0);
             append(q, r);
-        } else {
-            answer(s, view, r, verdict);
-            free_read(s, r);
+            continue;
         }
+        /* The lists of locks and of sessions have budgets of their own. */
+        const bool is_list = r->read.op == OP_LOCK_LIST || r->read.op == OP_SESSION_LIST;
+        const size_t spent = reads_spent(s);
+        answer(s, view, r, verdict);
+        lanes_pop(s, &q->lanes, is_list ? LANE_SHARE_BYTES : REPLY_BYTES + reads_spent(s) - spent);
+        free_read(s, r);
     }
     return true;
 }
@@ -363,7 +372,7 @@ bool levels_answer(struct service *s, uint64_t confirmed)
         return true;
     }
     const struct view view = view_of(s, confirmed);
-    const bool is_done = !levels_lanes_go_first(s) && answer_new(s, &view);
+    const bool is_done = answer_new(s, &view);
     return answer_lanes(s, &view) && is_done;
 }
 
@@ -415,7 +424,7 @@ void levels_init(struct service *s)
     s->levels = module_new(s, sizeof *s->levels);
     s->levels->end = &s->levels->first;
     s->levels->until_ms = UINT64_MAX;
-    lanes_init(&s->levels->lanes);
+    lanes_init(&s->levels->lanes, LANE_SHARE_BYTES);
 }
 
 void levels_free(struct service *s)

@@ -19,13 +19,11 @@ bool levels_answer(struct service *s, uint64_t confirmed);
 void levels_forget(struct service *s);
 
 /* For reads.c, whose reads use the lanes too.  levels_defer() copies a confirmed read, for
- * levels_answer(); it returns false if the lanes are full.  In every second turn new reads must
- * wait, so that they can't starve the lanes. */
+ * levels_answer(); it returns false if the lanes are full. */
 struct pending_read;
-bool levels_must_defer(const struct service *s, const struct pending_read *read);
+bool levels_must_defer(struct service *s, const struct pending_read *read, const uint8_t *names);
 bool levels_defer(struct service *s, const struct pending_read *read, const uint8_t *names);
 bool levels_have_deferred(const struct service *s);
-bool levels_lanes_go_first(const struct service *s);
 
 /* See service_paused(). */
 void levels_paused(struct service *s);

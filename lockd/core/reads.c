@@ -37,6 +37,8 @@ enum {
     READ_TURN_BYTES = 4 * 1024 * 1024,        /* Content returned in one turn, beyond the
                                                * first file. */
     READ_TURN_CHILDREN = 16 * LEASE_LIST_MAX, /* Children listed in one turn. */
+    READ_SMALL_BYTES = 4096,                  /* Files up to this size may pass other reads... */
+    READ_PASSED_BYTES = READ_TURN_BYTES / 2,  /* ...with this much in a turn, on top. */
     CHANGE_BYTES = 64, /* To read a change from the history costs as much as this content. */
 };
 
@@ -52,6 +54,7 @@ struct reads {
     struct lease_child *children; /* READ_TURN_CHILDREN elements. */
     uint32_t children_used;
     size_t content_bytes;
+    size_t passed_bytes; /* The part of those that read_passes() has admitted. */
     uint32_t sessions_work; /* See session_list_answer(). */
 };
 
@@ -461,13 +464,30 @@ struct service_reply *read_answer(struct service *s, const struct pending_read *
     return reply;
 }
 
+bool read_passes(struct service *s, const struct pending_read *read, const uint8_t *names)
+{
+    struct lease_stat stat;
+    struct bytes content = bytes_of(NULL, 0);
+    if (read->op != OP_NODE_GET) {
+        return !operation_is(read->op, OP_IS_LARGE);
+    }
+    /* To find a leader may take long, however small its file is. */
+    if (read->leader || s->reads->passed_bytes >= READ_PASSED_BYTES ||
+        (lease_get(s->state, bytes_of(names, read->path_size), &stat, &content) == LEASE_OK &&
+         content.size > READ_SMALL_BYTES)) {
+        return false;
+    }
+    s->reads->passed_bytes += content.size;
+    return true;
+}
+
 bool read_fits(const struct service *s, const struct pending_read *read)
 {
     switch (read->op) {
     case OP_NODE_GET:
     case OP_GROUP_QUERY:
     case OP_ZNODE_QUERY:
-        return s->reads->content_bytes < READ_TURN_BYTES;
+        return s->reads->content_bytes < READ_TURN_BYTES + s->reads->passed_bytes;
     case OP_NODE_LIST:
         return READ_TURN_CHILDREN - s->reads->children_used >= read->limit;
     case OP_LOCK_LIST:
@@ -479,10 +499,16 @@ bool read_fits(const struct service *s, const struct pending_read *read)
     }
 }
 
+size_t reads_spent(const struct service *s)
+{
+    const struct reads *q = s->reads;
+    return q->content_bytes + (size_t)q->children_used * (READ_TURN_BYTES / READ_TURN_CHILDREN);
+}
+
 void reads_recycle(struct service *s)
 {
     s->reads->children_used = 0;
-    s->reads->content_bytes = 0;
+    s->reads->content_bytes = s->reads->passed_bytes = 0;
     s->reads->sessions_work = 0;
 }
 
@@ -500,7 +526,7 @@ static bool answer_or_defer(struct service *s, const struct pending_read *read,
 {
     if (read->bad_name) {
         answer_bad_name(s, read, names);
-    } else if (levels_must_defer(s, read)) {
+    } else if (levels_must_defer(s, read, names)) {
         return levels_defer(s, read, names);
     } else if (!(s->in_group && parked_take(s, read, names))) {
         read_answer(s, read, names);
@@ -511,9 +537,6 @@ static bool answer_or_defer(struct service *s, const struct pending_read *read,
 bool reads_answer(struct service *s, uint64_t confirmed)
 {
     const struct byte_ring *names = &s->reads->names;
-    if (levels_lanes_go_first(s)) {
-        return false;
-    }
     while (s->reads->count > 0) {
         const struct pending_read *read = read_at(s->reads, 0);
         assert(read->epoch == s->epoch);

@@ -80,4 +80,10 @@ struct service_reply *read_answer(struct service *s, const struct pending_read *
 /* Has this turn room for the answer? */
 bool read_fits(const struct service *s, const struct pending_read *read);
 
+/* Is the answer so small that it needn't wait for large ones?  If so, this reserves its room. */
+bool read_passes(struct service *s, const struct pending_read *read, const uint8_t *names);
+
+/* The content and the children that this turn has returned so far, as bytes. */
+size_t reads_spent(const struct service *s);
+
 #endif

@@ -8,13 +8,19 @@ enum { GREEDY = 20, EACH = 50, READS = GREEDY * EACH, MODEST = GREEDY + 1, FIRST
 
 static const enum service_level levels[] = {SERVICE_LINEARIZABLE, SERVICE_LEASE, SERVICE_STALE};
 
-static void submit_read(struct cell *cell, uint64_t client, uint64_t tag, enum service_level level)
+static void submit_get(struct cell *cell, uint64_t client, uint64_t tag, enum service_level level,
+                       const char *name)
 {
     struct service_request read = request_of(OP_NODE_GET, tag, /* session= */ 0);
-    read.name = bytes_of("/ls/test/f", 10);
+    read.name = bytes_of(name, strlen(name));
     read.client = client;
     read.level = level;
     submit(cell, 0, &read);
+}
+
+static void submit_read(struct cell *cell, uint64_t client, uint64_t tag, enum service_level level)
+{
+    submit_get(cell, client, tag, level, "/ls/test/f");
 }
 
 /* The greedy clients ask for the largest file, one client after the other. */
@@ -31,6 +37,9 @@ static struct cell *start_flood(enum service_level level)
     struct service_request write = request_of(OP_NODE_PUT, /* tag= */ 1, /* session= */ 0);
     write.name = bytes_of("/ls/test/f", 10);
     write.content = bytes_of(content, sizeof content);
+    submit(cell, 0, &write);
+    write.name = bytes_of("/ls/test/small", 14);
+    write.content.size = 100;
     submit(cell, 0, &write);
     settle(cell);
     cell->answers_count = 0;
@@ -66,6 +75,27 @@ static void a_read_waits_for_one_read_of_each_client(void **state)
             assert_true((tag - FIRST_TAG) % EACH == 0 ||
                         answer_to(cell, tag - 1) < answer_to(cell, tag));
         }
+        cell_free(cell);
+    }
+}
+
+/* Alone they wait for no large read, and behind a large one for one more round. */
+static void many_small_reads_wait_no_longer_than_one(void **state)
+{
+    (void)state;
+    enum { SMALL = 60, LAST_TAG = 2 + SMALL };
+    for (size_t i = 0; i < 2 * sizeof levels / sizeof *levels; i++) {
+        const bool is_behind = i % 2 == 1;
+        struct cell *cell = start_flood(levels[i / 2]);
+        if (is_behind) {
+            submit_read(cell, MODEST, /* tag= */ 2, levels[i / 2]);
+        }
+        for (uint64_t tag = 3; tag <= LAST_TAG; tag++) {
+            submit_get(cell, MODEST, tag, levels[i / 2], "/ls/test/small");
+        }
+        settle(cell);
+        assert_in_range(answer_to(cell, LAST_TAG) - cell->answers, 0,
+                        SMALL + (is_behind ? 3 : 1) * GREEDY);
         cell_free(cell);
     }
 }
@@ -116,6 +146,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_read_waits_for_one_read_of_each_client),
+        cmocka_unit_test(many_small_reads_wait_no_longer_than_one),
         cmocka_unit_test(new_clients_do_not_starve_the_lanes),
         cmocka_unit_test(a_closed_connection_loses_its_lane),
         cmocka_unit_test(a_deposed_master_refuses_the_strong_reads_in_lanes),

@@ -266,7 +266,7 @@ static void refused_clients_come_first(void **state)
 static void more_reads_than_a_turn_answers(void **state)
 {
     (void)state;
-    enum { READS = 1200, SIZE = 3900 };
+    enum { READS = 1800, SIZE = 3900 };
     struct cell *cell = cell_new(1);
     cell->reads_max = READS;
     replica_start(cell, 0);
