@@ -108,7 +108,8 @@ void loop_check_memory(struct loop *l, uint64_t now_ms)
     l->memory_ms = now_ms;
     l->memory_next = state + reserve / (h.free < reserve ? GROWTH_DIVISOR_SHORT : GROWTH_DIVISOR);
     service_set_reserve(l->service, reserve);
-    clients_fit_buffers(l->clients, h.free);
+    /* Within the reserve, the log, TLS and the holes between buffers need most of what is left. */
+    clients_fit_buffers(l->clients, h.free - min_of(h.free, reserve) / 2);
     if (loop_report_free(l, PAXOS_MEMORY_LOW, PAXOS_MEMORY_CRITICAL, h.free,
                          holes_of(l, state, h.free), reserve)) {
         const bool low = (l->shortages & PAXOS_MEMORY_LOW) != 0;
