@@ -12,6 +12,7 @@ from harness import znodes
 from harness import zookeeper as zk
 from harness.budgets import budget, is_open, native
 from harness.cell import FIRM, Cell
+from harness.outcome import ok
 from harness.protection import USER
 from harness.rpc import Closed, RpcError
 from harness.tap import Skip, case, main, wait_for
@@ -207,6 +208,7 @@ def fill(connection, size):
 @case("deleting files that lie between others ends a shortage of memory", seconds=180)
 def _():
     with Cell(count=1, memory_limit_mib=160) as cell, cell.start().connect() as connection:
+        ok(cell.admin("settings", "history=1MiB"))  # Or the deletions' events take what they free.
         for first in range(0, 1_000_000, 100):
             try:
                 connection.call("node.txn", then=[
@@ -217,7 +219,7 @@ def _():
                 break
         for start in range(0, first, 100):
             connection.call("node.txn", then=[{"op": "delete", "name": f"/ls/local/{n}"}
-                                              for n in range(start, start + 100) if n % 5])
+                                              for n in range(start, start + 100) if n % 4])
         wait_for("a write", lambda: may_write(connection), 20)
 
 
