@@ -37,7 +37,7 @@
 
 enum {
     DEFERRED_READ_BYTES = 256, /* Memory for each of config.reads_max linearizable reads. */
-    /* A lane gets this much in each round, which is all that a connection may expect at once. */
+    /* A lane gets this much in each round: a connection's whole window of pipelined reads. */
     LANE_SHARE_BYTES = 256 * 1024,
     REPLY_BYTES = 256, /* What any reply costs. */
 };

@@ -37,8 +37,8 @@ enum {
     READ_TURN_BYTES = 4 * 1024 * 1024,        /* Content returned in one turn, beyond the
                                                * first file. */
     READ_TURN_CHILDREN = 16 * LEASE_LIST_MAX, /* Children listed in one turn. */
-    READ_SMALL_BYTES = 4096,                  /* Files up to this size may pass other reads... */
-    READ_PASSED_BYTES = READ_TURN_BYTES / 2,  /* ...with this much in a turn, on top. */
+    READ_SMALL_BYTES = 4096,                  /* A file up to this size may overtake large reads. */
+    READ_PASSED_BYTES = READ_TURN_BYTES / 2,  /* A turn's extra room for such files. */
     CHANGE_BYTES = 64, /* To read a change from the history costs as much as this content. */
 };
 
@@ -54,7 +54,7 @@ struct reads {
     struct lease_child *children; /* READ_TURN_CHILDREN elements. */
     uint32_t children_used;
     size_t content_bytes;
-    size_t passed_bytes; /* The part of those that read_passes() has admitted. */
+    size_t passed_bytes; /* The part of content_bytes that read_passes() has admitted. */
     uint32_t sessions_work; /* See session_list_answer(). */
 };
 

@@ -119,7 +119,8 @@ static uint64_t buffered_by(const struct zk_connection *c)
 void zk_budget_overdraw(struct service *s, struct zk_connection *c)
 {
     struct zookeeper *z = s->zookeeper;
-    /* A little queue_max_bytes mustn't close a few clients whose writes wait for it. */
+    /* Small queues count only beyond BUDGET_BUFFERS_MIN.  Otherwise a low queue_max_bytes would
+     * close ordinary clients whose writes wait for room in the queue of commands. */
     const uint64_t allowed = z->buffered > BUDGET_BUFFERS_MIN ? ZK_OUTPUT_FIRST : ZK_OUTPUT_PAUSE;
     if (z->overdraft_max == 0 && buffered_by(c) > allowed) {
         z->overdraft_max = z->buffered + zk_budget_buffers(s) / 4 + ZK_TURN_BYTES;
