@@ -142,6 +142,9 @@ struct wire_budget {
           "The cell has left its group, and only redirects clients.") \
     FIELD(BOOL, group_given_up, "group_given_up", OPTIONAL, \
           "The group has removed the cell as lost, so it only redirects clients.") \
+    FIELD(BOOL, group_waiting, "group_waiting", OPTIONAL, \
+          "This replica is the master, but serves only operators until another cell confirms " \
+          "that the group still includes this cell.") \
     FIELD(TEXT, group_move, "group_move", OPTIONAL, \
           "The phase of this cell's oldest unfinished move: announced, frozen or given at its " \
           "source, receiving or received at its destination.") \
