@@ -159,6 +159,12 @@ struct wire_budget {
     FIELD(NUMBER, via, "via", OPTIONAL, "The replica that forwards this connection, if any.") \
     FIELD(TEXT, role, "role", REQUIRED, "One of master, follower, candidate and forming.") \
     FIELD(BOOL, serving, "serving", REQUIRED, "This replica serves clients as the master.") \
+    FIELD(TEXT, orphaned, "orphaned", OPTIONAL, \
+          "Why this replica, which has no master, seems to be left behind by a recovery: " \
+          "other_cell (a member's place is taken by a cell with another id) or refused.") \
+    FIELD(NUMBER, orphaned_by, "orphaned_by", LENIENT, \
+          "The member that has another cell id, or that refuses this replica.", \
+          WIRE_WITH(orphaned.size)) \
     FIELD(NUMBER, master, "master_id", OPTIONAL, "The master's id, if known.") \
     FIELD(TEXT, master_address, "master", OPTIONAL, \
           "The master's address for clients, if known.") \
@@ -177,6 +183,8 @@ struct wire_budget {
     FIELD(NUMBER, log_first, "log_first", REQUIRED, \
           "The first slot that is still in the log; 0 if nothing was trimmed since the start.") \
     FIELD(NUMBER, nodes, "nodes", REQUIRED, "The number of files and directories.") \
+    FIELD(NUMBER, znodes, "znodes", OPTIONAL, \
+          "The number of znodes that ZooKeeper's clients have created in this cell.") \
     FIELD(NUMBER, content_bytes, "content_bytes", REQUIRED, "The size of all contents.") \
     FIELD(NUMBER, memory_bytes, "memory_bytes", REQUIRED, "The memory that the state takes.") \
     FIELD(NUMBER, sessions, "sessions", LENIENT, "The number of sessions.") \
