@@ -19,7 +19,7 @@ deadlock_lib = static_library('deadlock', 'shared/deadlock/stuck.c', include_dir
 health_lib = static_library('health',
   'shared/health/group.c', 'shared/health/member.c',
   'shared/health/health.c', 'shared/health/no_master.c', 'shared/health/replica.c',
-  'shared/health/budgets.c', 'shared/health/revocations.c',
+  'shared/health/budgets.c', 'shared/health/orphan.c', 'shared/health/revocations.c',
   include_directories: root, link_with: wire_lib, pic: true, gnu_symbol_visibility: 'hidden')
 
 # Each thread's reason for LOCKD_E_INVALID.

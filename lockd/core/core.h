@@ -28,6 +28,7 @@
  *     twophase/        two-phase commit for cross-cell transactions
  *     znode/           ZooKeeper's clients
  *     members.h        changes of the members and of the master
+ *     orphan.h         whether a recovery has left this replica behind
  *     snapshots.h      snapshot pieces, trimming of the log
  *     wrapped.h        snapshot pieces for clients of an older level
  *     pace.h           how many chosen entries a turn applies
@@ -108,6 +109,7 @@ struct service {
     struct access *access;
     struct backlog *backlog;
     struct budgets *budgets;
+    struct orphan *orphan;
     struct overview *overview;
     struct ownership *ownership;
     struct pacing *pace;

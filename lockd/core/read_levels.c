@@ -13,6 +13,8 @@
  * The last two need no other replica, so a replica that is cut off answers them too.  It
  * reports how old its state may be, as given by paxos_staleness().  A client may limit the age.
  * If the state may be older, the read is refused.
+ * An orphan (orphan.h) refuses sequential reads, because its state belongs to a history that has
+ * ended.
  *
  * Nothing else at a replica needs a clock that never stands still.  Sessions, lock-delays and
  * cache leases that it grants, and its promise to a master, only last longer than they must.
@@ -182,6 +184,7 @@ struct view {
     uint64_t revision;
     uint64_t confirmed; /* The last confirmed round. */
     bool leased;        /* The master's lease is valid. */
+    bool is_orphaned;
     bool has_age;
     uint64_t age_ms;
 };
@@ -195,6 +198,7 @@ static struct view view_of(const struct service *s, uint64_t confirmed)
         .confirmed = confirmed,
         .leased = s->epoch != 0 && !watches_wait(s) && !pace_is_behind(s) &&
                   levels_have_lease(s, s->now_ms),
+        .is_orphaned = service_orphan(s, s->now_ms).cause != SERVICE_ORPHAN_NONE,
     };
     view.has_age = levels_age(s, s->now_ms, &view.age_ms);
     return view;
@@ -222,6 +226,9 @@ static enum verdict judge(const struct service *s, const struct view *view,
     }
     if (r->level == SERVICE_LEASE) {
         return judge_lease(s, view, r);
+    }
+    if (r->level == SERVICE_SEQUENTIAL && view->is_orphaned) {
+        return TOO_OLD;
     }
     if (view->revision < r->min_revision) {
         return s->now_ms < r->until_ms ? WAITS : TOO_OLD;

@@ -670,6 +670,24 @@ void service_set_old_builds(struct service *s, bool any);
 bool service_row_damaged(struct service *s, struct bytes key);
 void service_peer_gone(struct service *s, uint64_t now_ms, paxos_id peer);
 
+/* The replica at this peer's address doesn't accept this one as a member of its cell, or isn't that
+ * peer.  Not for a peer that is merely down or unreachable. */
+void service_peer_refuses(struct service *s, paxos_id peer);
+
+enum { SERVICE_ORPHAN_MS = 20000 }; /* Far longer than an election. */
+
+/* Whether a recovery seems to have left this replica behind; see orphan.h. */
+struct service_orphan {
+    enum service_orphan_cause { /* From weak to strong evidence. */
+        SERVICE_ORPHAN_NONE,
+        SERVICE_ORPHAN_REFUSED,
+        SERVICE_ORPHAN_OTHER_CELL,
+    } cause;
+    paxos_id peer;
+};
+
+struct service_orphan service_orphan(const struct service *s, uint64_t now_ms);
+
 /* What this replica is short of, as bits of enum paxos_shortage.  Paxos reports it to the
  * peers. The master then refuses writes that need space.  It goes on opening sessions, so that
  * locks work, until a shortage is critical. */

@@ -17,6 +17,7 @@
 #include "lockd/core/locks.h"
 #include "lockd/core/map_check.h"
 #include "lockd/core/members.h"
+#include "lockd/core/orphan.h"
 #include "lockd/core/ownership.h"
 #include "lockd/core/overview.h"
 #include "lockd/core/pace.h"
@@ -42,7 +43,7 @@ static void (*const inits[])(struct service *s) = {
     stretch_init,  sessions_init, waiting_init, members_init,   snapshots_init,
     tables_init,   watchers_init, caches_init,  ownership_init, credentials_init,
     overview_init, group_init,    orders_init,  twophase_init,  backlog_init,
-    map_check_init, pace_init, budgets_init,
+    map_check_init, pace_init, budgets_init, orphan_init,
 };
 
 struct service *service_new(const struct service_config *config,
@@ -86,6 +87,7 @@ void service_free(struct service *s)
     if (SERVES_ZOOKEEPER(s)) {
         zookeeper_free(s);
     }
+    orphan_free(s);
     budgets_free(s);
     backlog_free(s);
     twophase_free(s);

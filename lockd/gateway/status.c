@@ -173,6 +173,8 @@ void gateway_hide_status(struct wire_reply *reply)
         .replica = all.replica,
         .role = all.role,
         .serving = all.serving,
+        .orphaned = all.orphaned,
+        .orphaned_by = all.orphaned_by,
         .master = all.master,
         .master_address = all.master_address,
         .epoch = all.epoch,

@@ -158,6 +158,7 @@ struct loop {
     struct paxos_note note; /* The last one logged. */
     uint64_t note_ms;       /* When `note` was logged. */
     uint64_t note_repeats;
+    bool is_orphaned; /* According to the log. */
 
     ev_timer notify_timer;            /* Of notify.c. */
     char notified[LOOP_NOTIFIED_MAX]; /* What the service manager knows. */

@@ -148,6 +148,29 @@ static void log_owner(const char *cell, const struct service_ownership *ownershi
     }
 }
 
+/* ------------------------------------------------------------------ orphans */
+
+static void log_orphan(struct loop *l, uint64_t now_ms)
+{
+    const struct service_orphan orphan = service_orphan(l->service, now_ms);
+    const bool was_orphaned = l->is_orphaned;
+    l->is_orphaned = orphan.cause != SERVICE_ORPHAN_NONE;
+    if (l->is_orphaned && !was_orphaned) {
+        trace_event(TRACE_ERROR, "replica.orphaned", trace_number("peer", orphan.peer),
+                    trace_text("reason", orphan.cause == SERVICE_ORPHAN_OTHER_CELL
+                                             ? "no master, and the peer has a different cell id"
+                                             : "no master, and the replica at the peer's address "
+                                               "doesn't accept this one as a member"),
+                    trace_text("consequence", "sequential reads are refused"),
+                    trace_text("help", "if the cell serves without this replica, stop it, delete "
+                                       "its data_dir, and add its host under a new id; otherwise "
+                                       "keep the store; see `lockctl health`"));
+    } else if (was_orphaned && !l->is_orphaned) {
+        trace_event(TRACE_INFO, "replica.not_orphaned",
+                    trace_text("reason", "its cell has a master again"));
+    }
+}
+
 void loop_log(struct loop *l, uint64_t now_ms, const struct service_output *output)
 {
     for (uint32_t i = 0; i < output->notes_count; i++) {
@@ -157,4 +180,5 @@ void loop_log(struct loop *l, uint64_t now_ms, const struct service_output *outp
         log_owner(output->group[0] != '\0' ? output->group : l->config->cell,
                   &output->ownership[i]);
     }
+    log_orphan(l, now_ms);
 }

@@ -109,6 +109,12 @@ static void on_peer_gone(void *context, uint64_t now_ms, paxos_id peer)
     service_peer_gone(l->service, now_ms, peer);
 }
 
+static void on_peer_refuses(void *context, paxos_id peer)
+{
+    struct loop *l = context;
+    service_peer_refuses(l->service, peer);
+}
+
 static struct tls_context *peer_certificates(void *context)
 {
     const struct loop *l = context;
@@ -536,6 +542,7 @@ static bool open_peers(struct loop *l, const struct booted *booted,
     const struct peers_handler handler = {.message = on_peer_message,
                                           .side_message = loop_on_side_message,
                                           .gone = on_peer_gone,
+                                          .refuses = on_peer_refuses,
                                           .certificates = peer_certificates,
                                           .link = loop_on_link,
                                           .context = l};

@@ -22,6 +22,8 @@ static void describe_role(const struct loop *l, char *text, size_t size)
     const struct paxos_status *paxos = &status.paxos;
     if (paxos->serving) {
         snprintf(text, size, "master, epoch %llu", (unsigned long long)paxos->epoch);
+    } else if (status.report.orphaned.size > 0) {
+        snprintf(text, size, "orphaned; see lockctl health");
     } else if (paxos->master == l->config->replica) {
         snprintf(text, size, "becoming master");
     } else if (paxos->master != 0) {

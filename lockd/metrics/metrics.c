@@ -109,6 +109,8 @@ static void put_cell(struct scrape *s)
     gauge(s, "lockd_master", s->is_master, "1 if this replica is the master and serves.");
     gauge(s, "lockd_master_known", s->from->in_contact,
           "1 if this replica is the master, or in contact with it.");
+    gauge(s, "lockd_orphaned", s->status->report.orphaned.size > 0,
+          "1 if this replica has no master, and a peer refuses it or belongs to another cell.");
     counter(s, "lockd_master_changes_total", (double)s->from->meter->master_changes,
             "Changes of the master that this replica has seen.");
     gauge(s, "lockd_epoch", (double)s->status->position.epoch,

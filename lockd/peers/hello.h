@@ -21,8 +21,9 @@
  * Integers are big-endian.  Magic, length and version keep their places in every version.
  *
  * The accepting replica only answers to refuse: with a line of ASCII that has the reason, and
- * the end of the connection.  The connecting replica logs that line.  It must not act on it,
- * because the line isn't authenticated.
+ * the end of the connection.  The connecting replica logs that line.  The line may not be
+ * authenticated, so it never changes a store or a vote.  It only counts as evidence that a replica
+ * without a master is orphaned (lockd/core/orphan.h).
  */
 #ifndef LOCKD_PEERS_HELLO_H
 #define LOCKD_PEERS_HELLO_H
@@ -45,6 +46,13 @@ enum {
 /* The first byte of a connection to the peer port that is a follower's link for a client, with
  * or without TLS.  Such a connection has no hello; see lockd/clients/conn/forward.h. */
 enum { HELLO_LINK_PLAIN = 'F', HELLO_LINK_TLS = 'T' };
+
+/* The beginnings of the refusals that deny the connecting replica's membership.  Other builds
+ * recognize them, so keep the words. */
+#define HELLO_OTHER_NAME "this replica's cell has a different name"
+#define HELLO_OTHER_REPLICA "this is not the expected replica"
+#define HELLO_REMOVED "this replica was removed from the cell"
+#define HELLO_NO_MEMBER "no member has this id"
 
 /* The address at which clients with this principal reach the sender, with or without TLS. */
 struct hello_client {

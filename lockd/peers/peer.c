@@ -28,18 +28,16 @@ static const char *on_hello(void *context, const struct hello *hello, bool with_
     struct peers *all = context;
     struct peer *p = peer_find(all, hello->from);
     if (strcmp(hello->cell, all->config.config->cell) != 0) {
-        return "this replica's cell has a different name";
+        return HELLO_OTHER_NAME;
     }
     if (hello->to != all->config.config->replica) {
-        return "this is not the expected replica; see \"peers\" in the configuration of the "
-               "connecting replica";
+        return HELLO_OTHER_REPLICA "; see \"peers\" in the configuration of the connecting replica";
     }
     if (p == NULL && hello->from <= all->id_used) {
-        return "this replica was removed from the cell; its id is never used again, see "
-               "`lockctl member replace`";
+        return HELLO_REMOVED "; its id is never used again, see `lockctl member replace`";
     }
     if (p == NULL) {
-        return "no member has this id; add it with `lockctl member add`";
+        return HELLO_NO_MEMBER "; add it with `lockctl member add`";
     }
     memcpy(p->clients, hello->clients, sizeof p->clients);
     p->clients_count = hello->clients_count;

@@ -55,6 +55,9 @@ struct peers_handler {
     /* The peer's port refuses connections, so no replica is running there. */
     void (*gone)(void *context, uint64_t now_ms, paxos_id peer);
 
+    /* See service_peer_refuses().  Called for each attempt to connect. */
+    void (*refuses)(void *context, paxos_id peer);
+
     /* This replica's certificates; borrowed.  Returns NULL if it doesn't use TLS. */
     struct tls_context *(*certificates)(void *context);
 

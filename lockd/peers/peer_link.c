@@ -98,6 +98,30 @@ void peer_link_dial(struct peer *p)
     set_timer(p, /* after_ms= */ 0, /* repeat_ms= */ 0);
 }
 
+/* Has TLS failed because the two sides aren't members of one cell?  A certificate that has merely
+ * expired shows nothing of the kind. */
+static bool tls_denies_membership(const struct tls_stream *tls)
+{
+    if (tls == NULL || tls_stream_state(tls) != TLS_FAILED) {
+        return false;
+    }
+    const enum tls_fault fault = tls_stream_fault(tls);
+    return fault == TLS_FAULT_OWN_REFUSED || fault == TLS_FAULT_UNTRUSTED ||
+           fault == TLS_FAULT_WRONG_NAME;
+}
+
+static bool line_denies_membership(const char *line)
+{
+    static const char *const denials[] = {HELLO_OTHER_NAME, HELLO_OTHER_REPLICA, HELLO_REMOVED,
+                                          HELLO_NO_MEMBER};
+    for (size_t i = 0; i < sizeof denials / sizeof denials[0]; i++) {
+        if (strncmp(line, denials[i], strlen(denials[i])) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void on_dial_failed(struct peer *p, const char *reason)
 {
     assert(p->state != PEER_CONNECTED);
@@ -105,6 +129,9 @@ static void on_dial_failed(struct peer *p, const char *reason)
         snprintf(p->failure, sizeof p->failure, "%s", reason);
         trace_event(TRACE_WARN, "peer.unreachable", trace_number("replica", p->id),
                     trace_text("address", p->address), trace_text("reason", reason));
+    }
+    if (tls_denies_membership(p->tls)) {
+        p->all->handler.refuses(p->all->handler.context, p->id);
     }
     close_socket(p);
     dial_after_backoff(p);
@@ -170,7 +197,16 @@ static bool log_refusal(struct peer *p, const char *text, ssize_t got)
 static void end_connection(struct peer *p, const char *reason, const char *text, ssize_t got)
 {
     assert(p->state == PEER_CONNECTED);
+    /* With TLS 1.3, the refusal of this side's certificate arrives after the handshake. */
+    const bool is_denied = tls_denies_membership(p->tls);
+    if (is_denied) {
+        text = tls_stream_why(p->tls);
+        got = (ssize_t)strlen(text);
+    }
     const bool refused = log_refusal(p, text, got);
+    if (is_denied || (refused && line_denies_membership(p->refusal))) {
+        p->all->handler.refuses(p->all->handler.context, p->id);
+    }
     trace_event(refused ? TRACE_DEBUG : TRACE_WARN, "peer.disconnected",
                 trace_number("replica", p->id), trace_text("address", p->address),
                 trace_text("reason", reason));

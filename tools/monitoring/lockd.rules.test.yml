@@ -182,6 +182,26 @@ tests:
           - labels: '{job="lockd-none-serves", severity="page", alertname="LockdNoMaster"}'
             value: 1
 
+  - name: orphans
+    interval: 1m
+    input_series:
+      - series: up{job="lockd-any"}
+        values: 1+0x30
+      - series: lockd_master{job="lockd-any"}
+        values: 1+0x30
+      - series: lockd_orphaned{job="lockd-left-behind", instance="3"}
+        values: 0+0x4 1+0x25
+      # An operator corrects a wrong address after 3 minutes.
+      - series: lockd_orphaned{job="lockd-wrong-address", instance="3"}
+        values: 0+0x4 1+0x2 0+0x22
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 30m
+        exp_samples:
+          - labels: >-
+              {job="lockd-left-behind", severity="ticket", alertname="LockdReplicaOrphaned"}
+            value: 1
+
   - name: masters and followers in trouble
     interval: 1m
     input_series:

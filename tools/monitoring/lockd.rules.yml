@@ -81,6 +81,21 @@ groups:
             Otherwise check "http" in its configuration, and the network.
           runbook: docs/operating/repair.md#a-replica-is-down
 
+      - alert: LockdReplicaOrphaned
+        expr: max by (job, instance) (lockd_orphaned) == 1
+        for: 5m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "Replica {{ $labels.instance }} of the cell {{ $labels.job }} is orphaned"
+          description: >-
+            It has no master, and a peer refuses it or has a different cell id. The cell was
+            probably recovered or restored without it, or has removed it. Its data is old.
+          next_step: >-
+            If `lockctl health` shows that the cell serves without it, stop it, delete its
+            data_dir, and add its host under a new id. Otherwise keep its store, and read its log.
+          runbook: docs/operating/repair.md#a-replica-is-orphaned
+
       # An upgrade moves the master a few times within minutes, and then no more.
       - alert: LockdMasterKeepsChanging
         expr: max by (job) (increase(lockd_master_changes_total[10m])) > 0

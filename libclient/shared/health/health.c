@@ -202,6 +202,10 @@ void health_add_progress(struct health *h, const struct wire_member *m)
 
 void health_add_state(struct health *h, const struct wire_status *status)
 {
+    if (health_is_orphan(status)) {
+        health_add_orphan(h, status);
+        return;
+    }
     for (uint32_t i = 0; i < status->warnings_count; i++) {
         health_add(h, status->replica, "warns: %.*s", health_width(status->warnings[i]),
                    status->warnings[i].data);
@@ -288,6 +292,9 @@ static void add_cell(struct health *h, const struct wire_status *master,
 void health_judge_cell(struct health *h, const struct wire_status *master,
                        const struct health_answer *answers, size_t count)
 {
+    if (health_judge_orphans(h, master, answers, count)) {
+        return;
+    }
     if (master == NULL || health_is_withheld(master)) {
         health_judge_without_master(h, master, answers, count);
         return;
@@ -332,7 +339,9 @@ void health_judge_cell(struct health *h, const struct wire_status *master,
                        answer->status->cell.data);
         } else if (answer->status != NULL && !answer->duplicate) {
             health_add_state(h, answer->status);
-            health_add_revocations(h, answer->status, answers, count);
+            if (!health_is_orphan(answer->status)) {
+                health_add_revocations(h, answer->status, answers, count);
+            }
         }
     }
 }

@@ -72,6 +72,7 @@ struct health_answer {
     bool unroutable;    /* The client's machine has no route to the endpoint. */
     bool duplicate; /* An earlier endpoint leads to the same replica. */
     bool foreign;   /* The replica and the master belong to different cells. */
+    bool learned;   /* A replica has named the endpoint; the user hasn't given it. */
 };
 
 /* Judges the cell by the answers of all its endpoints.  `master` is the status of the replica
@@ -97,6 +98,12 @@ const char *health_word(enum health_verdict verdict);
 static inline bool health_is_withheld(const struct wire_status *status)
 {
     return status->version.data != NULL && status->version.size == 0;
+}
+
+/* Whether a recovery seems to have left the replica behind.  Takes NULL. */
+static inline bool health_is_orphan(const struct wire_status *status)
+{
+    return status != NULL && status->orphaned.size > 0;
 }
 
 /* How many failures the cell's size allows.  Learners count, too: they will get a vote, and

@@ -62,6 +62,15 @@ void health_add_revocations(struct health *h, const struct wire_status *status,
 void health_add_group_revocations(struct health *h, const struct health_group *group,
                                   const struct wire_status *master);
 
+/* orphan.c: health_judge_orphans() gives the verdict if the user's endpoints lead to an orphan, and
+ * to no cell that has continued without it.  Otherwise it does nothing, and returns false.
+ * health_add_orphan() adds the cause and the next step. */
+bool health_judge_orphans(struct health *h, const struct wire_status *master,
+                          const struct health_answer *answers, size_t count);
+void health_begin_orphan(struct health *h, enum health_verdict verdict,
+                         const struct wire_status *orphan);
+void health_add_orphan(struct health *h, const struct wire_status *orphan);
+
 /* health_judge_cell() if `master` is NULL, or has withheld its status. */
 void health_judge_without_master(struct health *h, const struct wire_status *master,
                                  const struct health_answer *answers, size_t count);

@@ -18,6 +18,7 @@ struct evidence {
     uint32_t voters;   /* Voters in the longest list of members. */
     uint32_t voters_answered;
     bool has_route; /* To any endpoint. */
+    bool has_orphan; /* Orphans are in none of the counts, because they aren't members. */
     /* A replica that follows a master which hasn't answered; or NULL. */
     const struct wire_status *follower;
     /* The first endpoint that refused the client; or NULL. */
@@ -82,7 +83,8 @@ static struct evidence gather(const struct health_answer *answers, size_t count)
             e.refusal = &answers[i];
         }
         e.has_route = e.has_route || !answers[i].unroutable;
-        if (status == NULL || answers[i].duplicate) {
+        e.has_orphan = e.has_orphan || health_is_orphan(status);
+        if (status == NULL || answers[i].duplicate || health_is_orphan(status)) {
             continue;
         }
         const uint32_t voters = (uint32_t)health_count_voters(status);
@@ -143,7 +145,8 @@ static void judge(struct health *h, const struct evidence *e, const struct healt
         health_begin(h, HEALTH_DOWN,
                      "no master serves, so a majority isn't connected, or an election is under "
                      "way; start the replicas that are down; only if the disks of a majority "
-                     "are gone, see: lockd recover");
+                     "are gone, see%s: lockd recover",
+                     e->has_orphan ? ", for a replica that isn't orphaned" : "");
         if (others_may_serve(e)) {
             health_add(h, 0,
                        "only %" PRIu32 " of %" PRIu32 " voters answered; if the others are "

@@ -48,7 +48,9 @@ void health_judge_replica(struct health *h, const struct wire_status *status)
         health_judge_cell(h, status, &(struct health_answer){.status = status}, 1);
         return;
     }
-    if (wire_is_forming(status)) {
+    if (health_is_orphan(status)) {
+        health_begin_orphan(h, HEALTH_NO_MASTER, status);
+    } else if (wire_is_forming(status)) {
         /* The status doesn't show which members this replica has reached. */
         health_begin(h, HEALTH_FORMING,
                      "the cell is new, and serves once all its replicas run");

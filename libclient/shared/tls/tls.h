@@ -216,7 +216,8 @@ enum tls_fault {
     TLS_FAULT_UNTRUSTED,   /* The other side's certificate is from a CA that isn't trusted. */
     TLS_FAULT_WRONG_NAME,  /* The other side's certificate is for a different name. */
     TLS_FAULT_OWN_MISSING, /* The other side requires a certificate, and this side has none. */
-    TLS_FAULT_OWN_REFUSED, /* The other side won't ever accept this side's certificate. */
+    TLS_FAULT_OWN_REFUSED, /* The other side won't ever accept this side's certificate, except: */
+    TLS_FAULT_OWN_EXPIRED, /* The other side refuses this side's certificate as expired. */
 };
 
 enum tls_state tls_stream_state(const struct tls_stream *stream);

@@ -39,7 +39,7 @@ static const struct reason refused[] = {
 
 /* Alerts with which the other side has refused this side. */
 static const struct reason alerts[] = {
-    {SSL_AD_CERTIFICATE_EXPIRED, TLS_FAULT_OWN_REFUSED,
+    {SSL_AD_CERTIFICATE_EXPIRED, TLS_FAULT_OWN_EXPIRED,
      "it refuses this side's certificate: it has expired"},
     {SSL_AD_CERTIFICATE_REVOKED, TLS_FAULT_OWN_REFUSED,
      "it refuses this side's certificate: it was revoked"},

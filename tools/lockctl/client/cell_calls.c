@@ -239,6 +239,7 @@ static const char *advice_for(enum tls_fault fault)
     case TLS_FAULT_OWN_MISSING:
         return "; give your certificate with --cert and --key, or LOCKD_CERT and LOCKD_KEY";
     case TLS_FAULT_OWN_REFUSED:
+    case TLS_FAULT_OWN_EXPIRED:
         return "; ask an administrator for a new certificate";
     case TLS_FAULT_NONE:
     case TLS_FAULT_PROTOCOL:

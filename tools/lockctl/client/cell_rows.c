@@ -13,6 +13,9 @@ struct wire_text cell_row_role(const struct cell_row *row)
 {
     const struct wire_status *status = row->status;
     const bool learner = row->member != NULL && row->member->learner;
+    if (health_is_orphan(status)) {
+        return text_of("orphaned");
+    }
     if (!status->stateless && !learner) {
         return status->role;
     }

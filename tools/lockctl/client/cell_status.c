@@ -379,6 +379,7 @@ void cell_status_judge(const struct cell_status *s, const struct cell *cell,
                                            cell_was_turned_away(cell, i)),
             .unroutable = cell_is_unroutable(cell, i),
             .duplicate = view->duplicate,
+            .learned = i >= cell_given_count(cell) && !cell_is_relay(cell, i),
             .foreign = view->answered && cell_status_is_foreign(s->master, view->status)};
     }
     health_judge_cell(ret_health, s->master, answers, count);

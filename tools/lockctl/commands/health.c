@@ -39,7 +39,7 @@ static json_t *cell_json(const struct health *health, const struct wire_status *
     if (health->is_unconfirmed) {
         set_text(object, "reason", health->summary);
     }
-    if (master != NULL && health->verdict != HEALTH_UNKNOWN) {
+    if (master != NULL && health->verdict != HEALTH_UNKNOWN && health->verdict != HEALTH_DOWN) {
         set_tolerance(object, master);
     } else {
         /* The verdict is the first problem. */

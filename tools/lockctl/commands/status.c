@@ -165,7 +165,8 @@ static void print_warnings(const struct cell_status *s)
 static void mark_withheld(json_t *result)
 {
     static const char shown[] = " cell cell_id group group_epoch replica role serving master_id "
-                                "master epoch stateless level members_number members warnings ";
+                                "master epoch stateless level members_number members warnings "
+                                "orphaned orphaned_by ";
     const char *key;
     json_t *value;
     json_object_foreach(result, key, value)
