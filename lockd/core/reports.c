@@ -10,6 +10,7 @@
 #include "lockd/core/locks.h"
 #include "lockd/core/map_check.h"
 #include "lockd/core/members.h"
+#include "lockd/core/orphan.h"
 #include "lockd/core/read_levels.h"
 #include "lockd/core/tables.h"
 #include "lockd/core/txn.h"
@@ -76,6 +77,7 @@ static void report_replication(const struct service *s, struct service_status *s
     r->has_age = levels_age(s, status->now_ms, &r->age_ms);
     r->survives_known = paxos->serving;
     r->survives = members_survives(s, status->now_ms, paxos);
+    orphan_report(s, status->now_ms, r);
 }
 
 void service_status(const struct service *s, uint64_t now_ms, struct service_status *ret_status)

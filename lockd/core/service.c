@@ -19,6 +19,7 @@
 #include "lockd/core/map_check.h"
 #include "lockd/core/members.h"
 #include "lockd/core/operators.h"
+#include "lockd/core/orphan.h"
 #include "lockd/core/ownership.h"
 #include "lockd/core/overview.h"
 #include "lockd/core/pace.h"
@@ -115,6 +116,7 @@ enum paxos_drop service_step(struct service *s, const struct paxos_event *event)
     service_set_time(s, event->now_ms);
     const enum paxos_drop why = paxos_step(s->paxos, event);
     service_update_mastership(s);
+    orphan_step(s, event);
     return why;
 }
 
