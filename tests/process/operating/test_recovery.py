@@ -8,7 +8,9 @@ import sqlite3
 import struct
 import time
 
-from harness.cell import LOCKCTL, LOCKDUMP, Cell, run
+from harness import web
+from harness.cell import LOCKCTL, LOCKD, LOCKDUMP, Cell, run
+from harness.outcome import ok
 from harness.program import Program
 from harness.rpc import RpcError
 from harness.sessions import Session
@@ -132,6 +134,50 @@ def _():
         assert cell.find_master([second]) is None
         assert first.status()["cell_id"] == status["cell_id"]
         assert first.status()["serving"]
+
+
+@case("recover: a read replica that is left behind is orphaned, and its host can rejoin")
+def _():
+    with Cell(count=1) as cell:
+        cell.start()
+        first, left = cell.replicas[0], cell.new_replica(2)
+        ok(cell.root("member", "add", "--read-replica", "2", left.peer))
+        cell.join(left)
+        ok(cell.lockctl("put", NAME, "old"))
+        cell.wait_settled()
+        for replica in cell.replicas:
+            replica.terminate()
+        ok(first.lockd("recover", "--force"))
+        first.start()
+        clock = cell.folder / "clock"
+        clock.write_bytes(bytes(16))
+        left.start(under=("env", f"LOCKD_TEST_CLOCK={clock}",
+                          f"LD_PRELOAD={LOCKD.parents[1]}/tests/process/paused_clock.so"))
+        wait_for("the refusal", lambda: "peer.refuses" in left.log())
+        with left.connect() as connection:
+            assert connection.call("node.get", name=NAME, level="sequential")["content"] == "old"
+        with open(clock, "r+b") as file:
+            file.write(struct.pack("q", -20 * 10**9))
+        wait_for("the orphan", lambda: (left.status() or {}).get("orphaned") == "refused")
+        with left.connect() as connection:
+            assert refusal(lambda: connection.call(
+                "node.get", name=NAME, level="sequential")) == "too_old"
+            assert connection.call("node.get", name=NAME, level="stale")["content"] == "old"
+        for endpoints, status in ((left.client, 2), (f"{left.client},{first.client}", 1)):
+            done = cell.lockctl("health", endpoints=endpoints)
+            assert done.returncode == status and b"lockd recover" not in done.stdout, done
+            assert f"replica 2 at {left.peer} is orphaned".encode() in done.stdout, done
+        assert web.get(left, "/readyz").status == 503
+        assert web.metrics(left)["lockd_orphaned"] == 1
+        assert left.log().count("replica.orphaned") == 1
+
+        left.kill()
+        left.wipe()
+        new = cell.new_replica(3)
+        new.peer = left.peer
+        cell.replicas = [first]
+        ok(cell.root("member", "add", "3", new.peer))
+        assert "orphaned" not in cell.join(new).status()
 
 
 @case("restore: a cell restored twice from the same backup never repeats a revision")

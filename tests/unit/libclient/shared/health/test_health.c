@@ -500,6 +500,52 @@ static void older_revocation_lists(void **state)
     health_free(&h);
 }
 
+static void orphans(void **state)
+{
+    (void)state;
+    static const struct wire_member members[] = {FINE(1), FINE(2), FINE(3)};
+#define OF_CELL(id) .cell_id = TEXT(id), .members = members, .members_count = 3
+    static const struct wire_status
+        left = {CANDIDATE, OF_CELL("old"), .orphaned = TEXT("refused"), .orphaned_by = 1},
+        fellow = {.replica = 3, .role = TEXT("candidate"), OF_CELL("old")},
+        remover = {MASTER, OF_CELL("old"), .survives = 1},
+        successor = {MASTER, OF_CELL("new"), .survives = 1},
+        leaderless = {.replica = 1, .role = TEXT("candidate"), OF_CELL("new")};
+    static const struct {
+        const struct wire_status *other; /* At the second endpoint. */
+        bool learned;
+        enum health_verdict verdict;
+        const char *summary;
+    } cases[] = {
+        {NULL, false, HEALTH_DOWN, "replica 2 is orphaned"},
+        {&fellow, false, HEALTH_DOWN, "replica 2 is orphaned"},
+        {&successor, true, HEALTH_DOWN, "replica 2 is orphaned"},
+        {&successor, false, HEALTH_HEALTHY, "3 voters"},
+        {&remover, true, HEALTH_HEALTHY, "3 voters"},
+        {&leaderless, false, HEALTH_DOWN, "for a replica that isn't orphaned: lockd recover"},
+    };
+    struct health h = {.count = 0};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const struct wire_status *other = cases[i].other;
+        const struct health_answer answers[] = {
+            {.endpoint = "a", .status = &left},
+            {.endpoint = "b", .status = other, .trouble = "silent", .learned = cases[i].learned}};
+        health_judge_cell(&h, other != NULL && other->serving ? other : NULL, answers, 2);
+        assert_int_equal(h.verdict, cases[i].verdict);
+        assert_non_null(strstr(h.summary, cases[i].summary));
+        assert_true(other == &leaderless || strstr(h.summary, "lockd recover") == NULL);
+        uint32_t reports = 0;
+        for (uint32_t at = 0; at < h.count; at++) {
+            reports += h.findings[at].replica == 2 && strstr(h.findings[at].text, "is orphaned");
+        }
+        assert_int_equal(reports, 1);
+    }
+    health_judge_replica(&h, &left);
+    assert_int_equal(h.verdict, HEALTH_NO_MASTER);
+    assert_string_equal(h.findings[1].text + h.findings[1].command, "lockctl member add NEW h:1");
+    health_free(&h);
+}
+
 /* What a reader can copy. */
 static void commands_of_findings(void **state)
 {
@@ -523,6 +569,7 @@ int main(void)
         cmocka_unit_test(words_of_one_replica),
         cmocka_unit_test(words_of_a_cell),
         cmocka_unit_test(older_revocation_lists),
+        cmocka_unit_test(orphans),
         cmocka_unit_test(commands_of_findings),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
