@@ -39,7 +39,8 @@ enum {
     OPTION_LEVEL,
     OPTION_JOIN,
     OPTION_FORCE,
-    OPTION_SALVAGE
+    OPTION_SALVAGE,
+    OPTION_REVOKE
 };
 
 enum command { COMMAND_RUN, COMMAND_INIT, COMMAND_ADOPT, COMMAND_RECOVER, COMMAND_RESTORE };
@@ -56,6 +57,7 @@ struct arguments {
     bool join;
     bool force;
     bool salvage;
+    bool revoke;
     const char *backup; /* For restore. */
     bool dev;
     bool check;
@@ -93,6 +95,8 @@ static const struct argp_option options[] = {
     {"force", OPTION_FORCE, NULL, 0, "with recover: the majority is lost for good", 1},
     {"salvage", OPTION_SALVAGE, NULL, 0,
      "with recover: use what is readable of a damaged store", 1},
+    {"revoke-credentials", OPTION_REVOKE, NULL, 0,
+     "with recover or restore: revoke all credentials in the new cell", 1},
     {"log-level", OPTION_LEVEL, "LEVEL", 0, "error, warn, info (default) or debug", 2},
     {"h", OPTION_HELP, NULL, OPTION_HIDDEN, NULL, 0}, /* Short for --help, not for --http. */
     {0},
@@ -120,6 +124,9 @@ static void check_arguments(const struct argp_state *state, const struct argumen
         argp_error(state, "--force is only valid with recover");
     } else if (arguments->salvage && arguments->command != COMMAND_RECOVER) {
         argp_error(state, "--salvage is only valid with recover");
+    } else if (arguments->revoke && arguments->command != COMMAND_RECOVER &&
+               arguments->command != COMMAND_RESTORE) {
+        argp_error(state, "--revoke-credentials is only valid with recover or restore");
     } else if (arguments->command == COMMAND_RESTORE && arguments->backup == NULL) {
         argp_error(state, "restore needs the file that `lockctl backup` has written");
     }
@@ -183,6 +190,9 @@ static error_t parse(int key, char *value, struct argp_state *state)
     case OPTION_SALVAGE:
         arguments->salvage = true;
         return 0;
+    case OPTION_REVOKE:
+        arguments->revoke = true;
+        return 0;
     case OPTION_LEVEL:
         if (!trace_level_parse(value, &level)) {
             argp_error(state, "--log-level %s: error, warn, info or debug is expected", value);
@@ -209,9 +219,10 @@ static bool run_subcommand(const struct arguments *arguments, const struct confi
     case COMMAND_ADOPT:
         return command_adopt(config, arguments->config);
     case COMMAND_RECOVER:
-        return command_recover(config, arguments->config, arguments->force, arguments->salvage);
+        return command_recover(config, arguments->config, arguments->force, arguments->salvage,
+                               arguments->revoke);
     case COMMAND_RESTORE:
-        return command_restore(config, arguments->config, arguments->backup);
+        return command_restore(config, arguments->config, arguments->backup, arguments->revoke);
     case COMMAND_RUN:
         break;
     }

@@ -12,11 +12,14 @@ unset LOCKD_CREDENTIAL_FILE LOCKD_TLS_NAME LOCKD_OUTPUT LOCKD_VERBOSE CDPATH
 
 usage() {
     cat <<'EOF'
-Usage: lockd-install [--root DIR] [--restore BACKUP] [--force] FOLDER
+Usage: lockd-install [--root DIR] [--restore BACKUP [--revoke-credentials]]
+                     [--force] FOLDER
 Install and start the replica of a FOLDER that lockctl setup has written, or
 update its certificates and configuration.  Run it as root.
 
   --restore BACKUP  create the store from a backup, as the only member of a new cell
+  --revoke-credentials
+                    with --restore: revoke all credentials of the backup
   --root DIR        put all files below DIR, owned by you
   --force           skip the checks of machine, ports, the folder's age and certificates
 EOF
@@ -436,8 +439,8 @@ install_files() {
 make_store() {
     if [ -n "$backup" ]; then
         # The service may be unable to read the backup.
-        report=$(lockd restore "$backup" --config "$config")
-        echo "$report" | sed '/^Next:/,$d'
+        report=$(lockd restore "$backup" ${revoke:+--revoke-credentials} --config "$config")
+        printf '%s\n' "$report" | sed '/^Next:/,$d'
         echo "Next: drop the other hosts with lockctl setup --remove, and --add new ones."
     elif [ "$joins" = yes ]; then
         as_service lockd init --join --config "$config" >/dev/null
@@ -471,11 +474,12 @@ start_or_reload() {
 
 # --------------------------------------------------------------------------- main
 
-root='' backup='' force='' folder=''
+root='' backup='' revoke='' force='' folder=''
 while [ $# -gt 0 ]; do
     case $1 in
     -h | --help) usage && exit ;;
     --force) force=yes ;;
+    --revoke-credentials) revoke=yes ;;
     --root=?*) root=${1#*=} ;;
     --restore=?*) backup=${1#*=} ;;
     --root | --restore)
@@ -492,6 +496,7 @@ while [ $# -gt 0 ]; do
     shift
 done
 [ -n "$folder" ] || misused "FOLDER is missing"
+[ -z "$revoke" ] || [ -n "$backup" ] || misused "--revoke-credentials needs --restore"
 [ -d "$folder" ] || die "FOLDER isn't a folder"
 copied='ca.pem crl.pem replica.key replica.pem manifest'
 for name in $copied lockd.json; do

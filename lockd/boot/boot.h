@@ -49,6 +49,19 @@ enum boot_failure {
 bool boot_open(const struct config *config, struct booted *ret_booted,
                enum boot_failure *ret_failure, char ret_error[BOOT_ERROR_MAX]);
 
+enum { BOOT_CREDENTIALS_SHOWN = 20 };
+
+/* The credentials that are valid in the data from which a new cell is made. */
+struct boot_credentials {
+    uint32_t count;
+    struct {
+        uint64_t id;
+        char principal[LEASE_PRINCIPAL_MAX + 1]; /* Printable ASCII. */
+    } first[BOOT_CREDENTIALS_SHOWN];
+    bool are_revoked;               /* The new cell has none of them. */
+    char root_cell[STORE_CELL_MAX]; /* Of the cell's group; "": it is in none. */
+};
+
 /* A new cell, and what it has taken over from a lost one. */
 struct boot_new_cell {
     uint64_t cell;       /* Id of the new cell. */
@@ -65,6 +78,7 @@ struct boot_new_cell {
     bool is_empty;           /* No state was left. */
     bool has_first_lists;    /* So it got those of the configured first administrator. */
     bool is_open;            /* It has no access lists. */
+    struct boot_credentials credentials;
 };
 
 /* `lockd recover`, for a cell that has lost its majority for good.  Makes a new cell from this
@@ -72,12 +86,13 @@ struct boot_new_cell {
  * cell's numbers continue from it, so that none is issued twice.
  *
  * A store that only lacks its last transactions is accepted.  With `salvage`, so is any damage.
- * `losses` gets a line for each of these losses. */
-bool boot_recover(const struct config *config, uint64_t wall_ms, bool salvage, FILE *losses,
-                  struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX]);
+ * `losses` gets a line for each of these losses.  With `revoke`, the new cell has no valid
+ * credential. */
+bool boot_recover(const struct config *config, uint64_t wall_ms, bool salvage, bool revoke,
+                  FILE *losses, struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX]);
 
 /* `lockd restore`: the same from a backup, for a replica without a store. */
-bool boot_restore(const struct config *config, const char *file, uint64_t wall_ms,
+bool boot_restore(const struct config *config, const char *file, uint64_t wall_ms, bool revoke,
                   struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX]);
 
 /* Does data_dir have a store.db.before.N? */

@@ -81,6 +81,43 @@ static void print_time(uint64_t wall_ms)
     printf("%s", text);
 }
 
+static void print_credentials(const char *file, const struct boot_credentials *all)
+{
+    if (all->count == 0) {
+        return;
+    }
+    if (all->are_revoked) {
+        printf("Credentials: revoked all that were valid in this data (%u):\n", all->count);
+    } else {
+        printf("Credentials: revocations that came after this data are undone.  Valid now (%u):\n",
+               all->count);
+    }
+    for (uint32_t i = 0; i < all->count && i < BOOT_CREDENTIALS_SHOWN; i++) {
+        printf("      %016llx  %s\n", (unsigned long long)all->first[i].id,
+               all->first[i].principal);
+    }
+    if (all->count > BOOT_CREDENTIALS_SHOWN) {
+        printf("      and %u more%s\n", all->count - BOOT_CREDENTIALS_SHOWN,
+               all->are_revoked ? "" : "; see: lockctl credential list");
+    }
+    if (all->are_revoked) {
+        printf("      Issue new ones, with a certificate or at the local socket: "
+               "lockctl credential create\n");
+    } else {
+        printf("      Revoke again what was revoked since: lockctl credential revoke PRINCIPAL\n"
+               "      Or revoke all, while this replica is stopped and the only member: lockd "
+               "recover --force --revoke-credentials --config %s\n",
+               file);
+    }
+    if (all->root_cell[0] != '\0') {
+        printf("      This holds only until `lockctl group add` readmits the cell.  It then gets "
+               "the credentials of a surviving cell, with their revocations, or if none survives, "
+               "those of the root cell, %s.\n",
+               all->root_cell);
+    }
+    printf("\n");
+}
+
 static void print_new_cell(const struct config *config, const char *file,
                            const struct boot_new_cell *new_cell)
 {
@@ -113,6 +150,7 @@ static void print_new_cell(const struct config *config, const char *file,
         "\n",
         (unsigned long long)new_cell->sessions, new_cell->closed_ms / 1000,
         (unsigned long long)new_cell->revision, (unsigned long long)new_cell->first_revision);
+    print_credentials(file, &new_cell->credentials);
     if (new_cell->group_backup != 0) {
         printf("Group: this is one cell of the group backup %016llx.  Its map has no address of "
                "the old group, and it serves no name yet.  Restore and start the other cells of "
@@ -131,7 +169,8 @@ static void print_new_cell(const struct config *config, const char *file,
            file);
 }
 
-bool command_recover(const struct config *config, const char *file, bool force, bool salvage)
+bool command_recover(const struct config *config, const char *file, bool force, bool salvage,
+                     bool revoke)
 {
     if (!force) {
         return fail(
@@ -149,7 +188,7 @@ bool command_recover(const struct config *config, const char *file, bool force, 
     struct boot_new_cell new_cell = {0};
     char error[BOOT_ERROR_MAX];
     if (!owner_hand_over(config, error) ||
-        !boot_recover(config, clock_wall_ms(), salvage, stdout, &new_cell, error)) {
+        !boot_recover(config, clock_wall_ms(), salvage, revoke, stdout, &new_cell, error)) {
         return fail(error);
     }
     demand_tls(config);
@@ -181,11 +220,12 @@ bool command_recover(const struct config *config, const char *file, bool force, 
     return true;
 }
 
-bool command_restore(const struct config *config, const char *file, const char *backup)
+bool command_restore(const struct config *config, const char *file, const char *backup,
+                     bool revoke)
 {
     struct boot_new_cell new_cell = {0};
     char error[BOOT_ERROR_MAX];
-    if (!boot_restore(config, backup, clock_wall_ms(), &new_cell, error)) {
+    if (!boot_restore(config, backup, clock_wall_ms(), revoke, &new_cell, error)) {
         return fail(error);
     }
     demand_tls(config);

@@ -20,8 +20,11 @@ bool command_init(const struct config *config, const char *file, bool join);
 bool command_adopt(const struct config *config, const char *file);
 
 /* Make a new cell from what is left of a lost one: from this replica's store, but only with
- * `force`, or from a backup.  `salvage`: even if the store is damaged. */
-bool command_recover(const struct config *config, const char *file, bool force, bool salvage);
-bool command_restore(const struct config *config, const char *file, const char *backup);
+ * `force`, or from a backup.  `salvage`: even if the store is damaged.  `revoke`: the new cell
+ * gets no valid credential. */
+bool command_recover(const struct config *config, const char *file, bool force, bool salvage,
+                     bool revoke);
+bool command_restore(const struct config *config, const char *file, const char *backup,
+                     bool revoke);
 
 #endif

@@ -41,4 +41,9 @@ bool boot_first_admin(const struct config *config, const struct paxos_hard *hard
 /* Logs a warning if "first_admin" or "operators" is set in vain. */
 void boot_warn_of_rights(const struct config *config, const struct service *service);
 
+/* revived.c: lists the valid credentials of a state that lease_convert_to_new_cell() has just
+ * converted.  With `revoke`, also deletes them, as the state's next entry. */
+void boot_take_credentials(struct lease_state *l, bool revoke, uint64_t wall_ms,
+                           struct boot_credentials *ret_credentials);
+
 #endif

@@ -47,6 +47,7 @@ struct recovery {
     uint64_t wall_ms;
     bool failed;
     bool salvage;
+    bool revoke; /* All credentials. */
     FILE *losses;
 };
 
@@ -196,6 +197,7 @@ static uint64_t start_new_cell(struct recovery *recovery, uint64_t round, uint64
                               round << 16 | NEW_CELL_EPOCH_IDS, LEASE_SESSION_MS_MAX);
     ret_cell->first_revision = lease_position(recovery->state).revision;
     ret_cell->is_open = lease_has_no_acls(recovery->state);
+    boot_take_credentials(recovery->state, recovery->revoke, wall_ms, &ret_cell->credentials);
     return round;
 }
 
@@ -381,8 +383,8 @@ static bool recover(struct recovery *recovery, struct store *store, uint64_t wri
     return good;
 }
 
-bool boot_recover(const struct config *config, uint64_t wall_ms, bool salvage, FILE *losses,
-                  struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX])
+bool boot_recover(const struct config *config, uint64_t wall_ms, bool salvage, bool revoke,
+                  FILE *losses, struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX])
 {
     if (!boot_check_not_rescued(config, ret_error)) {
         return false;
@@ -399,6 +401,7 @@ bool boot_recover(const struct config *config, uint64_t wall_ms, bool salvage, F
     struct recovery recovery = {.config = config,
                                 .state = lease_new(&boot_allocator, &limits),
                                 .salvage = salvage,
+                                .revoke = revoke,
                                 .losses = losses};
     const bool good = recover(&recovery, store, written_ms, wall_ms, ret_cell, ret_error);
     lease_free(recovery.state);
@@ -442,11 +445,12 @@ static bool load_backup(struct recovery *recovery, const char *file,
     return true;
 }
 
-bool boot_restore(const struct config *config, const char *file, uint64_t wall_ms,
+bool boot_restore(const struct config *config, const char *file, uint64_t wall_ms, bool revoke,
                   struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX])
 {
     const struct lease_limits limits = LEASE_LIMITS_DEFAULT;
-    struct recovery recovery = {.config = config, .state = lease_new(&boot_allocator, &limits)};
+    struct recovery recovery = {
+        .config = config, .state = lease_new(&boot_allocator, &limits), .revoke = revoke};
     bool good = load_backup(&recovery, file, ret_cell, ret_error) &&
                 check_clock(&recovery, wall_ms, ret_error);
     /* Not earlier, because the backup may be readable only by the superuser. */

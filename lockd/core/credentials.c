@@ -62,11 +62,28 @@ static void write_path(uint64_t id, uint8_t ret_path[PATH])
     hex_encode_u64(id, (char *)ret_path + DIRECTORY);
 }
 
+static bool parse_path(struct bytes path, uint64_t *ret_id)
+{
+    return path.size == PATH && memcmp(path.data, directory, DIRECTORY) == 0 &&
+           hex_decode_u64((const char *)path.data + DIRECTORY, ret_id);
+}
+
 static bool is_protected(const struct lease_state *l, struct bytes path)
 {
     struct bytes names[LEASE_RIGHTS];
     return lease_acl(l, path, names) == LEASE_OK && names[LEASE_WRITE].size > 0 &&
            bytes_equal(names[LEASE_WRITE], names[LEASE_CHANGE]);
+}
+
+bool service_credential_at(const struct lease_state *l, struct bytes path, uint64_t *ret_id,
+                           struct bytes *ret_principal)
+{
+    uint8_t hash[SERVICE_CREDENTIAL_HASH];
+    struct lease_stat stat;
+    struct bytes content;
+    return parse_path(path, ret_id) && lease_get(l, path, &stat, &content) == LEASE_OK &&
+           stat.kind == LEASE_FILE && !stat.ephemeral &&
+           service_credential_parse(content, ret_principal, hash) && is_protected(l, path);
 }
 
 bool is_administrator(const struct service *s, struct bytes principal)
@@ -123,8 +140,7 @@ static void note_changed(struct service *s, struct bytes path)
 {
     struct credentials *all = s->credentials;
     uint64_t id = 0;
-    if (path.size != PATH || memcmp(path.data, directory, DIRECTORY) != 0 ||
-        !hex_decode_u64((const char *)path.data + DIRECTORY, &id)) {
+    if (!parse_path(path, &id)) {
         return;
     }
     if (all->revoked_count < SERVICE_REVOKED_MAX) {

@@ -636,6 +636,11 @@ bool service_lists_operator(const struct service *s, struct bytes principal);
 bool service_credential_parse(struct bytes content, struct bytes *ret_principal,
                               uint8_t ret_hash[SERVICE_CREDENTIAL_HASH]);
 
+/* Is the node at `path` a credential that a client could use?  The principal is borrowed from the
+ * state. */
+bool service_credential_at(const struct lease_state *l, struct bytes path, uint64_t *ret_id,
+                           struct bytes *ret_principal);
+
 /* Call when the client has disconnected.  It gets no more replies or events, but its commands
  * are still executed. */
 void service_disconnected(struct service *s, uint64_t client);

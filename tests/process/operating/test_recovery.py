@@ -180,6 +180,33 @@ def _():
         assert "orphaned" not in cell.join(new).status()
 
 
+@case("restore: lists the credentials that it may revive, and revokes all on request")
+def _():
+    with Cell(count=1) as cell:
+        cell.start()
+        replica, backup = cell.replicas[0], cell.folder / "backup"
+        secret = cell.folder / "web.credential"
+        ok(cell.admin("credential", "create", "--file", secret, "web%s"))
+        for number in range(20):
+            ok(cell.admin("put", f"acl/credentials/{2**64 - 1 - number:x}", f"x sha256:{0:064}"))
+        ok(cell.admin("put", "acl/credentials/notes", "not a credential"))
+        ok(cell.root("backup", backup))
+        for options, status in (((), 0), (("--revoke-credentials",), 77)):
+            replica.terminate()
+            replica.wipe()
+            text = ok(replica.lockd("restore", backup, *options))
+            for words in ("(22):", "  web%s\n", "and 2 more",  # The harness has a credential too.
+                          "revoked all" if options else "are undone"):
+                assert words in text, (words, text)
+            replica.start()
+            done = run(LOCKCTL, "--endpoints", replica.local, "--credential", secret, "whoami",
+                       identity={})
+            assert done.returncode == status, done
+        assert ok(cell.admin("get", "acl/credentials/notes")) == "not a credential"
+        replica.terminate()
+        assert "redential" not in ok(replica.lockd("recover", "--force"))
+
+
 @case("restore: a cell restored twice from the same backup never repeats a revision")
 def _():
     with Cell(count=1) as cell:
