@@ -4,6 +4,8 @@
  */
 #include "lease/znode/internal.h"
 
+#include "lease/znode/operator.h"
+
 #include "paxos/base/pure.h"
 
 enum {
@@ -24,6 +26,7 @@ struct znode_counts znode_counts(const struct lease_state *l)
     }
     return (struct znode_counts){.zxid = z->zxid,
                                  .znodes = z->count,
+                                 .created = z->count - ZNODE_RESERVED,
                                  .ephemerals = z->ephemerals_count,
                                  .bytes = z->bytes,
                                  .is_importing = z->is_importing};

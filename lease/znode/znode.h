@@ -69,6 +69,7 @@ void znode_observe(struct lease_state *l, const struct znode_observer *observer)
 struct znode_counts {
     int64_t zxid; /* Of the last change. */
     uint64_t znodes;
+    uint64_t created; /* Those that a new tree lacks. */
     uint64_t ephemerals;
     uint64_t bytes; /* Of names, data and ACLs. */
     bool is_importing; /* An import is unfinished, so the tree is incomplete. */

@@ -409,7 +409,7 @@ groups:
           severity: ticket
         annotations:
           summary: "The cell {{ $labels.job }} was removed as lost, but is running"
-          description: It only redirects clients, and may have data that its group lacks.
+          description: It only redirects clients, and may have the only copy of files and znodes.
           next_step: Take a backup of it, and stop it.
           runbook: docs/operating/shard.md#when-a-lost-cell-comes-back
 

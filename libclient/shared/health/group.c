@@ -119,7 +119,11 @@ static void add_map(struct judgement *j, struct health_cell *cell)
     if (!cell->is_listed) {
         health_add(j->h, 0,
                    "the group's map doesn't list this cell, but the cell hasn't noticed; if it was "
-                   "removed as lost, stop it at once, because two cells may grant the same lock");
+                   "removed as lost, stop it at once, because two cells may grant the same lock"
+                   "%s%s",
+                   health_describe_znodes(master).text,
+                   master->znodes > 0 ? ", so keep its stores, or first run `lockctl backup FILE`"
+                                      : "");
     }
 }
 

@@ -47,6 +47,13 @@ void health_add_link(struct health *h, const struct wire_status *master,
                      const struct wire_group_link *link);
 void health_add_unlinked(struct health *h);
 
+/* A clause for any advice to stop a cell; empty if the cell has no znodes. */
+struct health_znodes {
+    char text[96];
+};
+
+struct health_znodes health_describe_znodes(const struct wire_status *status);
+
 /* health_add_progress() adds findings about a member's disk, memory and vote.
  * health_add_state() adds what only the replica itself reports: its state and its warnings. */
 void health_add_progress(struct health *h, const struct wire_member *m);

@@ -7,6 +7,20 @@
  */
 #include "libclient/shared/health/internal.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
+struct health_znodes health_describe_znodes(const struct wire_status *status)
+{
+    struct health_znodes znodes = {.text = ""};
+    if (status->znodes > 0) {
+        snprintf(znodes.text, sizeof znodes.text,
+                 "; it has the only copy of %" PRIu64 " znode%s, because znodes never move",
+                 status->znodes, status->znodes == 1 ? "" : "s");
+    }
+    return znodes;
+}
+
 bool health_add_membership(struct health *h, const struct wire_status *master)
 {
     if (master->group_restored) {
@@ -14,11 +28,26 @@ bool health_add_membership(struct health *h, const struct wire_status *master)
                            "the cell was restored, and serves no name until its group adds it "
                            "again: ",
                            "lockctl group add ENDPOINTS");
+    } else if (master->group_given_up && master->znodes > 0) {
+        health_add(h, 0,
+                   "the group %.*s has given this cell up as lost%s; stop it only after `lockctl "
+                   "backup FILE`; to get its data back, restore that and add it to the group",
+                   health_width(master->group), master->group.data,
+                   health_describe_znodes(master).text);
     } else if (master->group_given_up) {
         health_add(h, 0,
                    "the group %.*s has given this cell up as lost: stop it; to get its data "
                    "back, first take a backup, and then restore that and add it to the group",
                    health_width(master->group), master->group.data);
+    } else if (master->group_removed && !master->group_sealed && master->znodes > 0) {
+        health_add(h, 0,
+                   "the cell was removed from the group %.*s%s; keep it running while ZooKeeper's "
+                   "clients use it; before you stop it, save its data with `lockctl backup FILE`, "
+                   "or copy the znodes from its ZooKeeper port to a cell that has none: lockctl "
+                   "--endpoints OTHER-CELL znode import HOST:PORT",
+                   health_width(master->group), master->group.data,
+                   health_describe_znodes(master).text);
+        health_note_command(h, "has none: ");
     } else if (master->group_removed && !master->group_sealed) {
         health_add(h, 0,
                    "the cell was removed from the group %.*s, and only forwards clients: stop "

@@ -30,6 +30,7 @@ struct drive {
     /* The most recent cell that didn't answer, for the final error message. */
     const struct remote *silent;
     bool has_sent;
+    struct znodes_left znodes;
     uint8_t order[GROUP_MESSAGE_MAX];
 };
 
@@ -171,6 +172,7 @@ static enum exit_code end(const struct drive *d, const struct mover_goal *goal,
     } else if (outcome == MOVER_DONE || outcome == MOVER_INCOMPLETE) {
         print_totals(d);
         fflush(stdout);
+        znodes_left_warn(&d->znodes, d->ctl, goal->cell);
     }
     if (outcome == MOVER_UNREACHABLE && d->silent != NULL) {
         print_error(d->ctl, /* name= */ NULL, "%s", remote_trouble(d->silent));
@@ -193,6 +195,7 @@ static enum exit_code run(struct drive *d, const struct mover_goal *goal)
             return EXIT_OTHER;
         }
         const struct mover_action *action = mover_next(d->mover, clock_now_ms(), random);
+        znodes_left_note(&d->znodes, d->all, d->mover, goal);
         if (action->kind == MOVER_END) {
             return end(d, goal, action);
         }

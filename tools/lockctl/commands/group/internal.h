@@ -23,6 +23,17 @@ enum exit_code drive_mover(struct remotes *all, const struct mover_goal *goal);
 enum exit_code copy_acls(const struct lockctl *ctl, struct remote *from, struct remote *to,
                          bool joining);
 
+/* Zero-initialise it, and call znodes_left_note() after each step of the mover, because the final
+ * map lacks the removed cell.  znodes_left_warn() then prints a warning if the goal has removed a
+ * running cell that has znodes. */
+struct znodes_left {
+    struct remote *remote;
+};
+
+void znodes_left_note(struct znodes_left *left, struct remotes *all, const struct mover *m,
+                      const struct mover_goal *goal);
+void znodes_left_warn(const struct znodes_left *left, const struct lockctl *ctl, struct bytes cell);
+
 /* show_group() prints the state of the whole group. show_name() prints which cell stores the
  * top-level name `name`. `m` must have completed the goal MOVER_SHOW. */
 void show_group(struct remotes *all, const struct mover *m);
