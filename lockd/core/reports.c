@@ -5,6 +5,7 @@
  */
 #include "lockd/core/reports.h"
 
+#include "lease/znode/znode.h"
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/group_status.h"
 #include "lockd/core/locks.h"
@@ -41,6 +42,7 @@ static void report_state(const struct service *s, struct service_status *status)
     r->revision = status->position.revision;
     r->slot_applied = status->position.slot;
     r->nodes = status->counts.nodes;
+    r->znodes = znode_counts(s->state).created;
     r->content_bytes = status->counts.content_bytes;
     r->memory_bytes = status->counts.memory_bytes;
     r->sessions = status->counts.sessions;
