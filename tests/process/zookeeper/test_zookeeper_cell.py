@@ -255,6 +255,10 @@ def _():
                 [b"east", b"west"]
             first.ok(zk.set_data("/same", b""))
             assert group.ctl("get", "same/file") == "native"
+            removal = east.cell.admin("group", "remove", "west")
+            assert removal.returncode == 0, removal
+            for text in (removal.stderr, west.cell.admin("health").stdout):
+                assert b"the only copy of 1 znode," in text and b"znode import" in text, text
 
 
 main()
