@@ -88,3 +88,25 @@ void acks_fill(struct acks *a, struct wire_request *request)
         request->acks[request->acks_count++] = a->ranges[a->next++];
     }
 }
+
+static void append(struct wire_request *request, uint64_t first, uint64_t last)
+{
+    if (first <= last && request->acks_count < WIRE_ACK_RANGES_MAX) {
+        request->acks[request->acks_count++] = (struct wire_range){.first = first, .last = last};
+    }
+}
+
+void acks_withhold(struct wire_request *request, struct wire_range withheld)
+{
+    const uint64_t below = withheld.first - 1, above = withheld.last + 1;
+    const size_t count = request->acks_count;
+    struct wire_range ranges[WIRE_ACK_RANGES_MAX];
+    memcpy(ranges, request->acks, count * sizeof *ranges);
+    request->acks_count = 0;
+    append(request, above, request->ack_floor);
+    request->ack_floor = request->ack_floor < below ? request->ack_floor : below;
+    for (const struct wire_range *r = ranges; r < ranges + count; r++) {
+        append(request, r->first, r->last < below ? r->last : below);
+        append(request, r->first > above ? r->first : above, r->last);
+    }
+}

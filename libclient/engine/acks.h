@@ -35,4 +35,8 @@ void acks_add(struct acks *a, uint64_t id);
  * following requests carry the others in turn. */
 void acks_fill(struct acks *a, struct wire_request *request);
 
+/* Removes the ids in `withheld` from the acknowledgements that acks_fill() has put into the
+ * request.  If the ranges then no longer fit, the highest is left out too. */
+void acks_withhold(struct wire_request *request, struct wire_range withheld);
+
 #endif

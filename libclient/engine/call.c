@@ -179,6 +179,9 @@ static void call_queue_lost(struct call_queue *queue, uint64_t now_ms)
         } else {
             c->maybe_executed |= sent_whole;
             call_enqueue(c, /* front= */ true);
+            if (sent_whole && c->behind_moved != 0) {
+                late_copy_cancel(c);
+            }
         }
     }
 }
@@ -483,6 +486,9 @@ static void add_session(struct call *c)
             r->request = ++s->last_request;
         }
         acks_fill(&s->acks, r);
+        if (s->cell_session.withheld.first != 0) {
+            acks_withhold(r, s->cell_session.withheld);
+        }
     }
 }
 
@@ -557,7 +563,7 @@ void call_acknowledge(struct call *c)
 {
     if (is_numbered(c) && c->request.request != 0) {
         acks_add(&c->session->acks, c->request.request);
-        c->request.request = c->withdrawn = 0;
+        c->request.request = c->withdrawn = c->behind_moved = 0;
     }
 }
 

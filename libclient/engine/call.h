@@ -141,6 +141,9 @@ struct call {
     /* In a group: the request number that the client has cancelled to retry the command under a
      * new one; 0: none.  See libclient/group/stall.c. */
     uint64_t withdrawn;
+    /* In a group: the number of an earlier command to the same top-level name that got `moved`
+     * while this one was unanswered; 0: none.  See libclient/group/late_copy.c. */
+    uint64_t behind_moved;
     uint32_t retries;
     uint32_t refusals; /* The number of backoffs after `moved` or `paused`. */
     char *last_refusal; /* The cell's text for the last of them, or NULL.  The call owns it. */

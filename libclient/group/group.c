@@ -309,6 +309,9 @@ bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *re
     group_note_epoch(e, reply->group_epoch);
     e->in_group.must_confirm = e->in_group.must_confirm && !confirms(c, reply);
     name_fifo_answered(c, reply);
+    if (late_copy_answered(c, now_ms, reply)) {
+        return true;
+    }
     if (reply->bind != 0 ||
         (reply->error == WIRE_OK && c->request.method == OP_SESSION_KEEPALIVE)) {
         binding_requested(c, now_ms, reply->bind);

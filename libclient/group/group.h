@@ -18,6 +18,7 @@
  *       route.c            choosing the engine for a name, and sending a call there
  *       refusal.c          retrying after the errors `moved` and `paused`
  *       name_fifo.c        keeping a session's commands to one top-level name in order
+ *       late_copy.c        keeping that order when a lost connection delivers a command late
  *       stall.c            keeping a call that waits for a cell from holding up its session
  *       watch_follow.c     moving a watch to the cell to which its name has migrated
  *     Sessions

@@ -197,6 +197,13 @@ void refusal_paused(struct call *c, uint64_t now_ms, const struct wire_reply *re
  * request. */
 void refusal_withdrawn(struct call *c, uint64_t now_ms);
 
+/* --------------------------------------------------------------- late_copy.c */
+
+/* Call when a cell has answered `c` with `moved`, before the request number is acknowledged. */
+void late_copy_on_moved(const struct call *c);
+/* Call with each reply.  Returns true if it has consumed the reply. */
+bool late_copy_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
+
 /* ------------------------------------------------------------------- stall.c */
 
 /* Returns whether the reply is the error `paused`, for a reason that may last for an outage. */
@@ -289,6 +296,9 @@ bool name_fifo_is_single(const struct call *c);
 /* Returns whether the call touches a single top-level name, and a later command is queued
  * behind it in that name's FIFO. */
 bool name_fifo_has_later(const struct call *c);
+/* Returns the next command in the call's FIFO, if it could be pipelined behind the call.  Returns
+ * NULL if there is none, or if either is a cross-cell transaction. */
+struct call *name_fifo_next(const struct call *c);
 /* Returns whether the call is queued in its FIFOs, and is the first in all of them. */
 bool name_fifo_is_first(const struct call *c);
 /* Returns the first call of a FIFO in which `c` is queued behind it, or NULL if there is none. */

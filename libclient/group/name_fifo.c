@@ -12,6 +12,7 @@
  *     further commands are pipelined. If the directory now freezes or leaves, the cell refuses
  *     all commands from some point on, which keeps their order.
  *   - A refusal ends the confirmation, and the commands are retried one at a time.
+ *     late_copy.c deals with those that are still on a lost connection.
  *
  * An acquire that may wait leaves its FIFO when it is sent, since its reply may never arrive.  A
  * call that stalls may leave too (stall.c).
@@ -163,6 +164,13 @@ static bool is_in_fifos(const struct call *c)
 bool name_fifo_is_single(const struct call *c)
 {
     return c->fifo_entries == &c->only_fifo_entry && is_in_fifos(c);
+}
+
+struct call *name_fifo_next(const struct call *c)
+{
+    const struct name_fifo *fifo = c->only_fifo_entry.fifo;
+    struct call *next = name_fifo_is_single(c) ? call_at(fifo, c->only_fifo_entry.at.next) : NULL;
+    return next != NULL && name_fifo_is_single(next) ? next : NULL;
 }
 
 bool name_fifo_has_later(const struct call *c)

@@ -208,6 +208,7 @@ static void refuse_to_leave(struct call *c, uint64_t now_ms)
 
 void refusal_moved(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
+    late_copy_on_moved(c);
     call_detach(c);
     c->maybe_executed = false;
     call_acknowledge(c);

@@ -105,6 +105,10 @@ struct cell_session {
     uint64_t next_bind_ms;
     /* After the error `paused`, the session sends no command before this time. */
     uint64_t quiet_until_ms;
+    /* The request numbers that commands must not acknowledge yet, or {0, 0}, and the number of
+     * pending cancellations that must be answered first.  See late_copy.c. */
+    struct wire_range withheld;
+    size_t cancellations;
     /* The pending session.bind request, or NULL.  It tells the cell which session inherits this
      * session's locks if they migrate. */
     struct call *bind;
@@ -199,6 +203,12 @@ void name_fifo_detach(struct call *c);
 /* Appends the call to the FIFO of each top-level name that it touches, so that it runs after
  * the session's earlier commands to those names. */
 void name_fifo_join(struct call *c);
+
+/* --------------------------------------------------------------- late_copy.c */
+
+/* Call when the cell may receive an attempt of the command although no reply will arrive.  If the
+ * attempt could overtake a command that got `moved`, cancels its request number. */
+void late_copy_cancel(struct call *c);
 
 /* ------------------------------------------------------------------- stall.c */
 

@@ -15,10 +15,9 @@
  * refusal_paused().  The step `withdraw` is withdraw() and refusal_withdrawn().
  *
  * After a refusal, this client waits for all replies and then repeats all writes together.  The
- * library repeats them one by one, and acknowledges a `moved` at once, as the variant
- * `moved_acknowledged_early` does.  But the library pipelines only behind a write that the cell has
- * executed.  A write could therefore overtake another only if a lost connection still delivered it
- * after the directory has left that cell and come back.  No search covers that argument.
+ * library repeats them one by one, and so must acknowledge a `moved` while later writes are
+ * unanswered.  The steps `cancel` and `release` are that, as in libclient/group/late_copy.c.  The
+ * client then sends no further write in that round.
  */
 #ifndef WRITES
 #define WRITES 3
@@ -43,6 +42,7 @@
 #define overtaker_forgotten 7
 #define moved_acknowledged_early 8
 #define withdrawn_before_later 9
+#define late_copy_not_cancelled 10
 #include "common.h"
 
 mtype = { RESTING, FROZEN, GIVEN };
@@ -57,7 +57,7 @@ typedef Session {
     byte round;            /* The earlier ones are acknowledged. */
     mtype outcome[WRITES]; /* DONE, MOVED, CANCELLED or 0. */
     byte deferred;         /* The set of writes that were paused or moved. */
-    bool released          /* Only in a broken variant: the first `moved` is acknowledged. */
+    bool released          /* The first `moved` is acknowledged. */
 };
 Session session[2];
 
@@ -192,6 +192,36 @@ inline withdraw()
     rewind(false)
 }
 
+/* Sets `r` to the first write that got `moved`, and `w` to the first later write that was sent
+ * and has no outcome.  Either is WRITES if there is none. */
+inline find_late_copy()
+{
+    find(MOVED);
+    r = w;
+    w = WRITES;
+    for (i : 0 .. WRITES - 1) {
+        w = (w == WRITES && i > r && i <= last_sent && session[target].outcome[i] == 0 -> i : w)
+    }
+    skip
+}
+
+inline cancel()
+{
+    find_late_copy();
+    if
+    :: w < WRITES && session[target].round == round -> session[target].outcome[w] = CANCELLED
+    :: else
+    fi
+}
+
+inline release()
+{
+    find_late_copy();
+    session[target].released =
+        session[target].released || r < WRITES && session[target].round == round &&
+        (w == WRITES || IS(late_copy_not_cancelled))
+}
+
 inline reconnect()
 {
     reconnects++;
@@ -214,7 +244,7 @@ end:
     :: d_step { !draining ->
                 find(UNSENT);
                 if
-                :: w < WRITES ->
+                :: w < WRITES && (w <= last_sent || !session[target].released) ->
                     call[w] = SENT;
                     last_sent = (w > last_sent -> w : last_sent);
                     requests ! target, round, w
@@ -226,6 +256,10 @@ end:
                 draining = draining || answer != DONE;
                 session[target].released = session[target].released ||
                                            answer == MOVED && IS(moved_acknowledged_early) }
+
+    /* Without a lost connection, the acknowledgement travels behind the later writes. */
+    :: d_step { draining && reconnects > 0 && ANSWERED -> cancel() }
+    :: d_step { draining && reconnects > 0 && ANSWERED -> release() }
 
     /* If the first refusal is `moved`, no write behind it can have been executed.  After
      * `paused`, a copy on the old connection may be. */

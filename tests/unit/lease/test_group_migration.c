@@ -219,6 +219,23 @@ static void test_requests_once_and_in_order(void **state)
     must(c->new.l, with_ack(1, next));
 }
 
+/* What libclient/group/late_copy.c relies on.  A lost connection delivers the later two writes. */
+static void test_late_write_after_a_round_trip(void **state)
+{
+    struct cells *c = *state;
+    open_bound(c, A, PARTNER_A);
+    const struct lease_command second = by(A, 3, put("web/lock", "2"));
+    const struct lease_command third = by(A, 4, put("web/lock", "3"));
+    move(&c->old, &c->new, "web");
+    assert_rc(LEASE_MOVED, &c->old, by(A, 2, put("web/lock", "1")));
+    move(&c->new, &c->old, "web");
+    assert_rc(LEASE_PAUSED, &c->old, second);
+    assert_rc(LEASE_CANCELLED, &c->old, cancel(A, 5, 3));
+    must(c->old.l, with_ack(2, bind_to(A, 6, /* cell= */ 0, /* partner= */ 0)));
+    assert_rc(LEASE_CANCELLED, &c->old, second);
+    must(c->old.l, third); /* It wasn't cancelled, and so overtakes the first write. */
+}
+
 static void test_late_orders(void **state)
 {
     struct cells *c = *state;
@@ -575,6 +592,7 @@ int main(void)
         group_test(test_waiters_are_told),
         group_test(test_changes_thaw),
         group_test(test_requests_once_and_in_order),
+        group_test(test_late_write_after_a_round_trip),
         group_test(test_late_orders),
         group_test(test_deleted_against_the_map),
         group_test(test_refused_before_give),

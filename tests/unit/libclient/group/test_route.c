@@ -144,6 +144,7 @@ static void test_returning_command_is_not_blocked(void **state)
     answer_ok(g, EAST, got(g, EAST, OP_NODE_PUT));
     cut(g, EAST, /* down= */ false);
     answer_moved(g, EAST, awaited(g, EAST, OP_NODE_PUT), WEST);
+    answer(g, EAST, got(g, EAST, OP_LOCK_CANCEL), (struct wire_reply){.error = WIRE_MOVED});
     answer_moved(g, WEST, got(g, WEST, OP_NODE_PUT), EAST);
     answer_paused(g, EAST, got(g, EAST, OP_NODE_PUT), /* bind= */ 0);
     answer_paused(g, EAST, awaited(g, EAST, OP_NODE_PUT), /* bind= */ 0);
