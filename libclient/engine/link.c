@@ -578,6 +578,9 @@ static void on_probe_answered(struct call *c, uint64_t now_ms, const struct wire
         link_leave(e, now_ms, why);
         return;
     }
+    if (e->in_group.inspection.read != NULL) {
+        return; /* libclient/group/stranger.c sends the next probe, or leaves. */
+    }
     forwarding_note_status(e, now_ms, status);
     nearby_note_status(e, status);
     e->link.members_ms = now_ms + random_between(&e->endpoints, MEMBERS_MS / 2, MEMBERS_MS);

@@ -8,6 +8,17 @@
 
 #include "libclient/engine/call.h"
 
+/* The client's check of a cell whose id its map doesn't list; see stranger.c. */
+struct inspection {
+    /* The pending read of that cell's map, or NULL.  Until it ends, the link stays in PROBING. */
+    struct call *read;
+    uint64_t link;   /* The number of the connection that the other members describe. */
+    bool is_master;  /* The replica is a master that serves clients. */
+    bool has_master; /* The replica is such a master, or follows a master. */
+    /* The client will adopt the cell's map once it has reached the cell's master. */
+    bool is_successor;
+};
+
 /* The state that an engine (a client's connection to one cell, with its queues) has when the client
  * talks to a group of cells. */
 struct group_engine {
@@ -31,6 +42,11 @@ struct group_engine {
     bool expects_twophase;
     /* The pending request that completes a migration to this cell (group.take), or NULL. */
     struct call *take;
+    struct inspection inspection;
+    /* The pending request that asks whether this cell still exists, or NULL; see stranger.c. */
+    struct call *roll_call;
+    uint32_t rounds_before; /* The link's `rounds` when `roll_call` began. */
+    bool is_called;         /* A request of the current roll call has ended. */
 };
 
 /* The state of a group session: the session that the program sees in a group of cells.  It
