@@ -40,7 +40,7 @@ client_engine_sources = files(
   'group/fanout.c', 'group/group.c', 'group/group_session.c', 'group/location.c',
   'group/lock_list.c', 'group/map.c', 'group/name_fifo.c', 'group/refusal.c', 'group/root_list.c',
   'group/route.c', 'group/session_update.c', 'group/twophase.c', 'group/unapplied.c',
-  'group/late_copy.c', 'group/stall.c',
+  'group/late_copy.c', 'group/stall.c', 'group/stranger.c',
   'group/watch_follow.c',
 )
 client_engine_lib = static_library('client_engine', client_engine_sources,

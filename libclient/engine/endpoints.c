@@ -447,6 +447,11 @@ bool endpoints_is_proven(const struct endpoints *all)
     return is_proven(&all->endpoints[all->current]);
 }
 
+bool endpoints_is_given(const struct endpoints *all)
+{
+    return all->endpoints[all->current].given;
+}
+
 uint32_t endpoints_given_count(const struct endpoints *all)
 {
     uint32_t count = 0;

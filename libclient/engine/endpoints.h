@@ -127,6 +127,8 @@ bool endpoints_hint(struct endpoints *all, uint64_t now_ms, struct wire_text add
 /* Whether the current endpoint comes from the program or a map, or has ever answered.  Any other is
  * only advertised, and may be unreachable from here. */
 bool endpoints_is_proven(const struct endpoints *all);
+/* Whether the current endpoint comes from the program. */
+bool endpoints_is_given(const struct endpoints *all);
 /* The number of endpoints that come from the program or a map. */
 uint32_t endpoints_given_count(const struct endpoints *all);
 

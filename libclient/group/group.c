@@ -98,6 +98,7 @@ void group_close(struct engine *entry_engine, uint64_t now_ms)
         session_end(LIST_ELEMENT(at, struct lockd_session, at), now_ms, LOCKD_CLOSED);
     }
     free_ended_cell_sessions(g, now_ms);
+    roll_call_end(g, now_ms);
     for (uint32_t i = 0; i < group_engines_count(g); i++) {
         struct engine *e = group_engine_at(g, i);
         if (e->in_group.take != NULL) {
@@ -276,6 +277,10 @@ const char *group_status(struct engine *e, uint64_t now_ms, const struct wire_st
                             &e->in_group.cell_id)) {
         e->in_group.cell_id = 0;
     }
+    const enum stranger_step step = stranger_note_status(e, now_ms, status);
+    if (step != STRANGER_NONE) {
+        return step == STRANGER_NO_MEMORY ? "out of memory" : NULL;
+    }
     group_note_epoch(e, status->group_epoch);
     return is_superseded(e) ? superseded_text : NULL;
 }
@@ -305,6 +310,9 @@ bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *re
              * session and the call. */
             return true;
         }
+    }
+    if (c == e->in_group.inspection.read) {
+        return false;
     }
     group_note_epoch(e, reply->group_epoch);
     e->in_group.must_confirm = e->in_group.must_confirm && !confirms(c, reply);
@@ -360,6 +368,7 @@ void group_update(struct engine *e, uint64_t now_ms)
                 LIST_ELEMENT(g->dirty.next, struct lockd_session, group_session.dirty), now_ms);
         }
         free_ended_cell_sessions(g, now_ms);
+        roll_call_update(g, now_ms);
         map_update(g, now_ms);
         g->changed = false;
         for (uint32_t i = 0; i < group_engines_count(g); i++) {

@@ -52,6 +52,15 @@ struct unapplied {
     bool is_incomplete;
 };
 
+/* The search for any cell of the client's map; see stranger.c. */
+struct roll_call {
+    bool is_running;
+    bool is_answered;  /* A replica has reported an id that the map lists. */
+    uint32_t polls;    /* The checks for unreachable cells since the roll call began. */
+    uint64_t until_ms; /* When it ends, unless the client reads an unrelated map again. */
+    uint64_t next_ms;  /* The earliest time for the next roll call. */
+};
+
 /* The state that all of a client's engines share.  The client has one engine (a connection and its
  * queues) for each cell of the group that it uses. */
 struct group {
@@ -75,6 +84,10 @@ struct group {
     uint32_t round_robin;     /* Rotates the choice of a cell where any cell will do. */
     uint64_t poll_ms;         /* When to check next for unreachable cells, or TIMER_NEVER. */
     struct timer timer;       /* Runs group_tick().  `entry_engine` manages this timer. */
+    struct roll_call roll_call;
+    /* The id of the last unlisted member of a group that has answered at an endpoint that the
+     * program gave; 0 if none has. */
+    uint64_t given_cell_id;
 
     struct hint hints[GROUP_HINTS];
     /* The engine of an unreachable cell, while its calls are being routed again; NULL at all other
@@ -149,6 +162,14 @@ void engine_adopt_map(struct engine *e, uint64_t now_ms);
 
 /* --------------------------------------------------------------------- map.c */
 
+/* Returns the request that reads a cell's map. */
+struct wire_request map_request(void);
+/* Parses the text of a map into a new allocation.  Returns NULL if the text isn't a valid map of a
+ * group with the same name, or if out of memory. */
+struct map_copy *map_parse(const struct group *g, struct wire_text text);
+/* Replaces the client's map with `copy`, and takes ownership of it.  Then updates the connections
+ * to the cells, the sessions and waiting calls. */
+void map_adopt(struct group *g, uint64_t now_ms, struct map_copy *copy);
 /* Starts a read of the group's map if one is due. */
 void map_update(struct group *g, uint64_t now_ms);
 /* Sets the group's timer for the next read of the map or the next check for unreachable
@@ -157,6 +178,27 @@ void map_set_timer(struct group *g, uint64_t now_ms);
 /* Returns whether the engine has been looking for a usable replica for longer than a fail-over
  * usually takes. */
 bool engine_is_unreachable(const struct engine *e, uint64_t now_ms);
+
+/* ---------------------------------------------------------------- stranger.c */
+
+enum stranger_step {
+    STRANGER_NONE, /* The usual rules decide whether the client may use the replica. */
+    /* The client keeps the connection, to read the cell's map or to reach its master. */
+    STRANGER_PENDING,
+    STRANGER_NO_MEMORY,
+};
+
+/* Call with each status, after the engine's `cell_id` has been set from it. */
+enum stranger_step stranger_note_status(struct engine *e, uint64_t now_ms,
+                                        const struct wire_status *status);
+/* Returns whether the client's map lists neither the cell from which `map` was read, nor any cell
+ * of `map`. */
+bool stranger_is_unrelated(const struct engine *source, const struct group_map *map);
+/* Call at each check for unreachable cells. */
+void roll_call_poll(struct group *g);
+/* Ends the roll call if it was answered, or is no longer needed. */
+void roll_call_update(struct group *g, uint64_t now_ms);
+void roll_call_end(struct group *g, uint64_t now_ms);
 
 /* ------------------------------------------------------------------- route.c */
 

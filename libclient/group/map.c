@@ -5,8 +5,8 @@
  *
  * Every cell stores the map as a file.  The map only tells the client where to ask first, and a
  * cell refuses a name that it doesn't store.  An outdated map is therefore safe, and any
- * replica of any cell may supply it, even one without a master.  The client keeps the map with
- * the highest epoch.
+ * replica of any cell may supply it, even one without a master.  Among maps that share a
+ * cell, the client keeps the one with the highest epoch.  stranger.c decides about the others.
  *
  * The client reads the map immediately when a cell reports a higher epoch.  While a cell is
  * unreachable, keeps answering `paused`, or redirects to an unknown cell, the client polls the
@@ -65,9 +65,14 @@ void group_note_epoch(struct engine *e, uint64_t epoch)
 
 /* ------------------------------------------------------------ reading the map */
 
-/* Parses the text of a map into a new allocation.  Returns NULL if the text isn't a valid,
- * newer map of the same group, or if out of memory. */
-static struct map_copy *copy_if_newer(const struct group *g, struct wire_text text)
+struct wire_request map_request(void)
+{
+    struct wire_request request = request_for(OP_NODE_GET, "/ls/local/" GROUP_FILE);
+    request.level = WIRE_STALE;
+    return request;
+}
+
+struct map_copy *map_parse(const struct group *g, struct wire_text text)
 {
     struct map_copy *copy = text.size == 0 ? NULL : malloc(sizeof *copy + text.size);
     if (copy == NULL) {
@@ -75,7 +80,6 @@ static struct map_copy *copy_if_newer(const struct group *g, struct wire_text te
     }
     memcpy(copy->text, text.data, text.size);
     if (!group_map_parse(bytes_of(copy->text, text.size), &copy->map) ||
-        copy->map.epoch <= epoch_of(g) ||
         (g->copy != NULL && !bytes_equal(copy->map.name, g->copy->map.name))) {
         free(copy);
         return NULL;
@@ -90,12 +94,13 @@ static void reroute_all(struct group *g, uint64_t now_ms)
     }
 }
 
-/* Replaces the client's map of the group with the newer `copy`, and takes ownership of it.  Then
- * updates the connections to the cells, the sessions and waiting calls. */
-static void adopt(struct group *g, uint64_t now_ms, struct map_copy *copy)
+void map_adopt(struct group *g, uint64_t now_ms, struct map_copy *copy)
 {
     if (g->copy != NULL) {
         route_changed(g);
+    }
+    if (g->roll_call.is_running) {
+        roll_call_end(g, now_ms);
     }
     free(g->copy);
     g->copy = copy;
@@ -116,10 +121,21 @@ static void adopt(struct group *g, uint64_t now_ms, struct map_copy *copy)
 static void on_read(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     struct engine *e = c->engine;
-    struct map_copy *copy = copy_if_newer(e->group, reply->content);
-    call_end(c, now_ms, copy != NULL ? LOCKD_OK : LOCKD_E_TOO_OLD);
-    if (copy != NULL) {
-        adopt(e->group, now_ms, copy);
+    struct map_copy *copy = map_parse(e->group, reply->content);
+    const bool is_newer = copy != NULL && copy->map.epoch > epoch_of(e->group);
+    const bool is_unrelated = is_newer && stranger_is_unrelated(e, &copy->map);
+    call_end(c, now_ms, is_newer && !is_unrelated ? LOCKD_OK : LOCKD_E_TOO_OLD);
+    if (is_newer && !is_unrelated) {
+        map_adopt(e->group, now_ms, copy);
+        return;
+    }
+    free(copy);
+    if (is_unrelated) {
+        e->group->source = NULL;
+    }
+    /* The cell may have been readmitted since the client connected, so inspect it again. */
+    if (is_unrelated && (e->link.state == LINK_READY || e->link.state == LINK_REPLICA)) {
+        link_leave(e, now_ms, "its group shares no cell with this client's map");
     }
 }
 
@@ -193,8 +209,7 @@ void map_update(struct group *g, uint64_t now_ms)
         return;
     }
     struct engine *e = choose_source(g);
-    struct wire_request request = request_for(OP_NODE_GET, "/ls/local/" GROUP_FILE);
-    request.level = WIRE_STALE;
+    const struct wire_request request = map_request();
     g->read = call_new(e, &map_read, /* session= */ NULL, &request, /* answer= */ NULL);
     if (g->read == NULL) {
         on_fruitless_read(g, now_ms);
@@ -236,6 +251,7 @@ void group_tick(struct engine *entry_engine, uint64_t now_ms)
         return;
     }
     g->poll_ms = TIMER_NEVER;
+    roll_call_poll(g);
     for (uint32_t i = 0; i < group_engines_count(g); i++) {
         struct engine *e = group_engine_at(g, i);
         if (engine_is_unreachable(e, now_ms)) {

@@ -59,7 +59,7 @@ foreach unit : [
    ['cache', 'cache_model', 'deletion', 'engine', 'handle', 'level', 'link', 'lock', 'model',
     'forwarding', 'nearby', 'pause', 'raw', 'request_copy', 'session', 'txn', 'watch', 'watch_model']],
   ['libclient/group', engine_libs, ['route', 'session', 'twophase', 'all_cells', 'watch']],
-  ['libclient/group', engine_libs, ['stall', 'late_copy']],
+  ['libclient/group', engine_libs, ['stall', 'late_copy', 'stranger']],
   ['libclient/engine', engine_libs, ['cache_table']], # It includes the sources that it tests.
   ['libclient/driver', [client_driver_lib, engine_libs, fence_lib],
    ['cached', 'callbacks', 'driver', 'environment', 'fork', 'fork_gate', 'fork_stamp', 'group',

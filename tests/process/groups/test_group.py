@@ -322,6 +322,27 @@ def _() -> None:
             assert json.loads(resumed.stdout.readline())["kind"] == "gap"
 
 
+@case("a running client follows a group that was recreated with a lower epoch")
+def _() -> None:
+    with Group("east", "west", plain=True) as group:
+        group.form()
+        group.ctl("put", "port", "80")
+        move(group, "port", "west")
+        revision = group.json("stat", "port")["revision"]
+        words = ("-o", "json", "watch", "--content", "--from", revision, "port")
+        with lockctl(group.root, *words) as watch:
+            group.ctl("put", "port", "81")
+            assert json.loads(watch.stdout.readline())["content"] == "81"
+            group.kill()
+            for replica in group.root.replicas:
+                replica.wipe()
+            group.form("east")
+            group.ctl("put", "port", "new")
+            assert json.loads(watch.stdout.readline())["kind"] == "gap"
+            group.ctl("put", "port", "82")
+            assert json.loads(watch.stdout.readline())["content"] == "82"
+
+
 # -------------------------------------------------------------------------- limits
 
 

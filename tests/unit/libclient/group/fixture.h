@@ -28,6 +28,10 @@ struct cell {
     uint64_t id;
     bool down;
     bool refuses_sessions;
+    /* The map of another group to which the cell belongs, and its epoch; NULL and 0: none. */
+    const char *other_map;
+    uint64_t other_epoch;
+    void (*edit_status)(struct wire_status *status); /* May be NULL. */
     uint64_t lease_ms; /* The lease that the cell grants. */
     uint64_t bind;     /* The cell to which replies to KeepAlives ask to bind. */
     uint64_t expired;  /* The id of a session that the cell no longer has. */
@@ -104,16 +108,19 @@ static inline void serve_status(struct cells *g, struct cell *c, const struct wi
 {
     char id[17];
     snprintf(id, sizeof id, "%016llx", (unsigned long long)c->id);
-    const struct wire_status status = {.version = text_of("1"),
-                                       .cell = text_of(c->name),
-                                       .cell_id = text_of(id),
-                                       .replica = 1,
-                                       .role = text_of("master"),
-                                       .serving = true,
-                                       .epoch = 65537,
-                                       .digest = text_of(id),
-                                       .group = text_of(g->epoch > 0 ? "prod" : ""),
-                                       .group_epoch = g->epoch};
+    struct wire_status status = {.version = text_of("1"),
+                                 .cell = text_of(c->name),
+                                 .cell_id = text_of(id),
+                                 .replica = 1,
+                                 .role = text_of("master"),
+                                 .serving = true,
+                                 .epoch = 65537,
+                                 .digest = text_of(id),
+                                 .group = text_of(g->epoch > 0 ? "prod" : ""),
+                                 .group_epoch = c->other_map != NULL ? c->other_epoch : g->epoch};
+    if (c->edit_status != NULL) {
+        c->edit_status(&status);
+    }
     reply(&c->w, r, (struct wire_reply){.status = &status});
 }
 
@@ -139,7 +146,7 @@ static inline bool serve(struct cells *g, struct cell *c, const struct wire_requ
         answer.has_content = answer.has_stat = true;
         answer.stat.kind = WIRE_FILE;
         answer.level = WIRE_STALE;
-        answer.content = text_of(g->map);
+        answer.content = text_of(c->other_map != NULL ? c->other_map : g->map);
     } else {
         return false;
     }
