@@ -7,7 +7,7 @@
  *
  * The properties: a write takes effect at most once, and after all earlier ones.
  *
- * Largest bound: 3 writes, 3 freezes, 2 lost connections.
+ * Largest bound: 3 writes, 3 freezes, 2 lost connections; with the step `release`, 2 freezes.
  *
  * Left out: more than one top-level name; acquires that wait; sessions that end.
  *
@@ -16,8 +16,8 @@
  *
  * After a refusal, this client waits for all replies and then repeats all writes together.  The
  * library repeats them one by one, and so must acknowledge a `moved` while later writes are
- * unanswered.  The steps `cancel` and `release` are that, as in libclient/group/late_copy.c.  The
- * client then sends no further write in that round.
+ * unanswered.  The step `release` is that, as in libclient/group/late_copy.c.  The client then
+ * sends no further write in that round.
  */
 #ifndef WRITES
 #define WRITES 3
@@ -30,6 +30,9 @@
 #endif
 #ifndef DETOURS /* Times that the client follows `moved`. */
 #define DETOURS 3
+#endif
+#ifndef RELEASES /* Whether the step `release` exists. */
+#define RELEASES 1
 #endif
 
 /* Broken variants: spin -DBROKEN=NAME. */
@@ -192,34 +195,23 @@ inline withdraw()
     rewind(false)
 }
 
-/* Sets `r` to the first write that got `moved`, and `w` to the first later write that was sent
- * and has no outcome.  Either is WRITES if there is none. */
-inline find_late_copy()
-{
-    find(MOVED);
-    r = w;
-    w = WRITES;
-    for (i : 0 .. WRITES - 1) {
-        w = (w == WRITES && i > r && i <= last_sent && session[target].outcome[i] == 0 -> i : w)
-    }
-    skip
-}
-
-inline cancel()
-{
-    find_late_copy();
-    if
-    :: w < WRITES && session[target].round == round -> session[target].outcome[w] = CANCELLED
-    :: else
-    fi
-}
-
+/* The client cancels the writes behind the first one that got `moved`, and then acknowledges that
+ * one.  The cell refuses those writes until then, so one step suffices. */
 inline release()
 {
-    find_late_copy();
-    session[target].released =
-        session[target].released || r < WRITES && session[target].round == round &&
-        (w == WRITES || IS(late_copy_not_cancelled))
+    find(MOVED);
+    if
+    :: w < WRITES && session[target].round == round ->
+        for (i : 0 .. WRITES - 1) {
+            if
+            :: i > w && i <= last_sent && session[target].outcome[i] == 0 &&
+               !IS(late_copy_not_cancelled) -> session[target].outcome[i] = CANCELLED
+            :: else
+            fi
+        }
+        session[target].released = true
+    :: else
+    fi
 }
 
 inline reconnect()
@@ -258,8 +250,7 @@ end:
                                            answer == MOVED && IS(moved_acknowledged_early) }
 
     /* Without a lost connection, the acknowledgement travels behind the later writes. */
-    :: d_step { draining && reconnects > 0 && ANSWERED -> cancel() }
-    :: d_step { draining && reconnects > 0 && ANSWERED -> release() }
+    :: d_step { RELEASES && draining && reconnects > 0 && ANSWERED -> release() }
 
     /* If the first refusal is `moved`, no write behind it can have been executed.  After
      * `paused`, a copy on the old connection may be. */
