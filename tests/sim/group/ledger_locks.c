@@ -51,7 +51,11 @@ static bool mark_seen(const struct applied *a, struct node *n, const struct leas
 static bool fails_in_cleanup(const struct applied *a, const struct node *n, const struct holding *h)
 {
     const struct lease_state *l = a->cell->state;
-    struct lease_history_place place = lease_history_seek(l, lease_position(l).revision - 1);
+    const uint64_t revision = lease_position(l).revision;
+    if (lease_history_floor(l) == revision) {
+        return false; /* The history has dropped these events, so the milder checks apply. */
+    }
+    struct lease_history_place place = lease_history_seek(l, revision - 1);
     struct lease_event e;
     bool failed = false;
     while (lease_history_next(l, &place, &e)) {
