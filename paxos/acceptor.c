@@ -281,12 +281,14 @@ enum paxos_drop on_heartbeat(struct paxos *p, const struct paxos_message *m)
     p->trim = max_of(p->trim, m->trim);
     learn_mark(p, m->from, m->ballot, m->chosen);
     staleness_heartbeat(p, m);
+    standing_heartbeat(p, m);
     compare_heartbeat(p, m);
     struct paxos_message ack = message_to(p, member_index(p, m->from), PAXOS_MSG_HEARTBEAT_ACK);
     ack.ballot = m->ballot;
     ack.round = m->round;
     ack.durable = known_durable(p);
     ack.stamp_ms = p->now_ms;
+    ack.standing = paxos_has_standing(p, p->now_ms);
     ack.disk_ms = slowest_write_ms(p);
     ack.shortages = p->shortages;
     ack.awaits_snapshot = awaits_snapshot(p);

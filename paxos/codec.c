@@ -14,6 +14,7 @@ enum { HARD_VERSION = 2, MEMBERS_VERSION = 2, FOUNDING_VERSION = 1, PEERS_VERSIO
 enum {
     FLAG_FIRM = 1,
     FLAG_AGREED = 2,
+    FLAG_STANDING = FLAG_AGREED, /* In heartbeats, where builds before 0.5.0 ignore the bit. */
     FLAG_DISK_LOW = 4,
     FLAG_AWAITS_SNAPSHOT = 8,
     FLAGS_OTHER_SHORTAGES = 0xf0, /* The bits of enum paxos_shortage after DISK_LOW, shifted. */
@@ -325,6 +326,7 @@ static void write_fields(struct writer *w, const struct paxos_message *message)
 {
     const uint8_t flags =
         (uint8_t)((message->firm ? FLAG_FIRM : 0) | (message->agreed ? FLAG_AGREED : 0) |
+                  (message->standing ? FLAG_STANDING : 0) |
                   ((message->shortages & PAXOS_DISK_LOW) != 0 ? FLAG_DISK_LOW : 0) |
                   (message->shortages << OTHER_SHORTAGES_SHIFT & FLAGS_OTHER_SHORTAGES) |
                   (message->awaits_snapshot ? FLAG_AWAITS_SNAPSHOT : 0));
@@ -395,7 +397,10 @@ static void read_fields(struct reader *r, struct paxos_message *message)
                                    ((flags & FLAG_DISK_LOW) != 0 ? PAXOS_DISK_LOW : 0));
     message->awaits_snapshot = (flags & FLAG_AWAITS_SNAPSHOT) != 0;
     message->firm = (flags & FLAG_FIRM) != 0;
-    message->agreed = (flags & FLAG_AGREED) != 0;
+    const bool is_heartbeat =
+        message->type == PAXOS_MSG_HEARTBEAT || message->type == PAXOS_MSG_HEARTBEAT_ACK;
+    message->agreed = !is_heartbeat && (flags & FLAG_AGREED) != 0;
+    message->standing = is_heartbeat && (flags & FLAG_STANDING) != 0;
     message->part = read_u16(r);
     message->parts = read_u16(r);
     if (!ballot_valid(message->ballot) || !ballot_valid(message->released) ||

@@ -11,7 +11,8 @@
  *     master.c      phase 2 as the master: carry forward, propose, count votes
  *     mastership.c  heartbeats, confirmation rounds, leases, handing over
  *     disk.c        write times; a master with a slow disk hands over
- *     staleness.c       how current the chosen prefix is
+ *     staleness.c   how current the chosen prefix is
+ *     standing.c    whether the cell has run without a long interruption
  *     learner.c     learning and fetching chosen entries
  *     stream.c      sending chosen entries to a distant read replica
  *     probe.c       finding chosen entries while there is no master
@@ -298,6 +299,7 @@ struct paxos {
     struct receiving receiving;
     struct comparison comparison;
     struct staleness staleness;
+    uint64_t standing_until_ms; /* See paxos_has_standing(); 0 after a start. */
     struct peer peer[PAXOS_MEMBERS_MAX];
     struct paxos_peers peers;  /* As last returned by paxos_take_peers(). */
     uint64_t peers_changed_ms; /* When `peers` became outdated; UINT64_MAX: it isn't. */
@@ -568,6 +570,11 @@ void disk_answered(struct paxos *p);
 /* ---------------------------------------------------------------- staleness */
 void staleness_heartbeat(struct paxos *p, const struct paxos_message *m);
 void staleness_confirmed(struct paxos *p); /* One of this master's rounds is confirmed. */
+
+/* ----------------------------------------------------------------- standing */
+void standing_confirmed(struct paxos *p); /* One of this master's rounds is confirmed. */
+void standing_heartbeat(struct paxos *p, const struct paxos_message *m);
+void standing_answered(struct paxos *p, const struct paxos_message *m);
 
 /* ------------------------------------------------------------------ learner */
 void chosen_up_to(struct paxos *p, paxos_slot slot);

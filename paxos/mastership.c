@@ -112,6 +112,7 @@ void begin_round(struct paxos *p)
         if (p->serving) {
             m.stamp_ms = p->peer[i].stamp_ms;
             m.stamp_incarnation = p->peer[i].stamp_incarnation;
+            m.standing = paxos_has_standing(p, p->now_ms);
         }
         m.trim = p->trim;
         if (p->comparison.has_majority) {
@@ -148,6 +149,7 @@ void count_rounds(struct paxos *p)
         p->contact_ms = sent;
         p->lease_from_ms = sent;
         staleness_confirmed(p);
+        standing_confirmed(p);
     }
 }
 
@@ -178,6 +180,7 @@ enum paxos_drop on_heartbeat_ack(struct paxos *p, const struct paxos_message *m)
     }
     peer->stamp_ms = m->stamp_ms;
     peer->stamp_incarnation = m->incarnation;
+    standing_answered(p, m);
     count_rounds(p);
     fetch_missing(p, m->from, m->chosen);
     return PAXOS_DROP_NONE;

@@ -4,7 +4,7 @@ paxos_sources = files(
   'acceptor.c', 'arena.c', 'codec.c', 'codec_part.c', 'compare.c', 'disk.c', 'election.c',
   'forming.c', 'invariants.c', 'joining.c', 'learner.c', 'level.c', 'log.c', 'master.c',
   'mastership.c', 'members.c', 'output.c', 'paxos.c', 'probe.c', 'retired.c', 'snapshot.c',
-  'staleness.c', 'stream.c',
+  'staleness.c', 'standing.c', 'stream.c',
 )
 paxos_lib = static_library('paxos', paxos_sources, 'describe.c',
   include_directories: root,

@@ -410,6 +410,14 @@ void paxos_mark_stored(struct paxos *p, paxos_slot mark);
  * argument. */
 bool paxos_staleness(const struct paxos *p, uint64_t *ret_as_of_ms, paxos_slot *ret_slot);
 
+/* *Standing* is a grant of the caller that lasts as long as the cell keeps running.  It is kept
+ * only in memory.  Heartbeats and their answers pass it on, so it survives fail-overs and rolling
+ * restarts.  It ends when all voters have stopped, or after PAXOS_STANDING_MS in which no master
+ * had a majority.  Both times are on this replica's clock, and may be in the past. */
+enum { PAXOS_STANDING_MS = 20000 };
+void paxos_grant_standing(struct paxos *p, uint64_t as_of_ms);
+bool paxos_has_standing(const struct paxos *p, uint64_t at_ms);
+
 const struct paxos_ready *paxos_ready(struct paxos *p);
 void paxos_advance(struct paxos *p);
 

@@ -295,6 +295,7 @@ struct paxos_message {
                                    * a majority has. */
     bool agreed;                  /* FOUND: all founders have agreed, and the
                                    * sender takes part. */
+    bool standing;                /* HEARTBEAT, HEARTBEAT_ACK: see paxos_has_standing(). */
     enum paxos_end end;           /* END: the reason. */
     uint16_t part;                /* PROMISE: 0 to parts - 1.  RELEASE: id of the proposed
                                    * next master, or 0. */

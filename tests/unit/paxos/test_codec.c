@@ -45,6 +45,7 @@ static struct paxos_value value_of(enum paxos_kind kind, const char *data)
 /* Every field is set, so that a test fails if the codec omits one. */
 static struct paxos_message full_message(enum paxos_message_type type)
 {
+    const bool is_heartbeat = type == PAXOS_MSG_HEARTBEAT || type == PAXOS_MSG_HEARTBEAT_ACK;
     return (struct paxos_message){.type = type,
                                   .from = 3,
                                   .to = 7,
@@ -75,7 +76,8 @@ static struct paxos_message full_message(enum paxos_message_type type)
                                   .checksum = 19,
                                   .lease_ms = UINT32_MAX,
                                   .firm = true,
-                                  .agreed = true,
+                                  .agreed = !is_heartbeat,
+                                  .standing = is_heartbeat,
                                   .part = 21,
                                   .parts = 64};
 }
@@ -143,7 +145,7 @@ static void assert_same_message(const struct paxos_message *a, const struct paxo
     assert_true(a->slot == b->slot && a->chosen == b->chosen && a->durable == b->durable);
     assert_true(a->trim == b->trim && a->round == b->round && a->checksum == b->checksum);
     assert_true(a->lease_ms == b->lease_ms && a->firm == b->firm && a->agreed == b->agreed);
-    assert_true(a->part == b->part && a->parts == b->parts);
+    assert_true(a->standing == b->standing && a->part == b->part && a->parts == b->parts);
     assert_int_equal(a->entries_count, b->entries_count);
     for (uint32_t i = 0; i < a->entries_count; i++) {
         assert_true(same_entry(&a->entries[i], &b->entries[i]));
