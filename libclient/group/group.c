@@ -279,7 +279,9 @@ const char *group_status(struct engine *e, uint64_t now_ms, const struct wire_st
     }
     const enum stranger_step step = stranger_note_status(e, now_ms, status);
     if (step != STRANGER_NONE) {
-        return step == STRANGER_NO_MEMORY ? "out of memory" : NULL;
+        return step == STRANGER_NO_MEMORY  ? "out of memory"
+               : step == STRANGER_RESTORED ? superseded_text
+                                           : NULL;
     }
     group_note_epoch(e, status->group_epoch);
     return is_superseded(e) ? superseded_text : NULL;

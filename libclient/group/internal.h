@@ -88,6 +88,7 @@ struct group {
     /* The id of the last unlisted member of a group that has answered at an endpoint that the
      * program gave; 0 if none has. */
     uint64_t given_cell_id;
+    bool has_met_member; /* A cell has answered under an id that the client's map listed. */
 
     struct hint hints[GROUP_HINTS];
     /* The engine of an unreachable cell, while its calls are being routed again; NULL at all other
@@ -185,6 +186,7 @@ enum stranger_step {
     STRANGER_NONE, /* The usual rules decide whether the client may use the replica. */
     /* The client keeps the connection, to read the cell's map or to reach its master. */
     STRANGER_PENDING,
+    STRANGER_RESTORED, /* The cell awaits readmission, so the client leaves the connection. */
     STRANGER_NO_MEMORY,
 };
 

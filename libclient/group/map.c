@@ -104,6 +104,10 @@ void map_adopt(struct group *g, uint64_t now_ms, struct map_copy *copy)
     }
     free(g->copy);
     g->copy = copy;
+    for (uint32_t i = 0; i < group_engines_count(g); i++) {
+        const uint64_t id = group_engine_at(g, i)->in_group.cell_id;
+        g->has_met_member = g->has_met_member || group_cell_by_id(&copy->map, id) != NULL;
+    }
     g->first_read_done = true;
     g->fruitless_reads = 0;
     g->newest_epoch = copy->map.epoch > g->newest_epoch ? copy->map.epoch : g->newest_epoch;

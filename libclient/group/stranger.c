@@ -236,7 +236,13 @@ enum stranger_step stranger_note_status(struct engine *e, uint64_t now_ms,
     struct inspection *inspection = &e->in_group.inspection;
     if (g->copy == NULL || is_listed(e)) {
         g->roll_call.is_answered = true;
+        g->has_met_member = g->has_met_member || g->copy != NULL;
         return STRANGER_NONE;
+    }
+    /* The cell may join a drill at any moment, and would then execute the requests that it has
+     * paused.  A client that knows no other cell stays, so that operators can work there. */
+    if (status->group_restored && g->has_met_member) {
+        return STRANGER_RESTORED;
     }
     if (e->link.state != LINK_PROBING || e->in_group.cell_id == 0 || status->group_epoch == 0 ||
         status->group_restored || status->group_removed || status->group_given_up) {

@@ -207,6 +207,18 @@ static void test_newer_map_of_its_own_group_needs_no_wait(void **state)
     assert_int_equal(group_map_of(g->entry_engine)->epoch, CLOCK_EPOCH);
 }
 
+/* The cell would execute a retry of the request as soon as a drill has readmitted it. */
+static void test_restored_cell_gets_no_request(void **state)
+{
+    struct cells *g = *state;
+    cut(g, WEST, /* down= */ true);
+    g->of[WEST].edit_status = restored;
+    replace(g, WEST, EPOCH, "");
+    read_at(g, NAME, WIRE_LINEARIZABLE);
+    pass(g, RETURN_MS);
+    assert_quiet(g);
+}
+
 #define TEST_OF_MAP(f) cmocka_unit_test_setup_teardown(f, setup, teardown_cells)
 
 int main(void)
@@ -218,6 +230,7 @@ int main(void)
         TEST_OF_MAP(test_stays_while_one_replica_answers),
         TEST_OF_MAP(test_stays_through_a_short_outage),
         TEST_OF_MAP(test_follows_only_a_serving_member),
+        TEST_OF_MAP(test_restored_cell_gets_no_request),
         TEST_OF_MAP(test_lower_epoch_counts_only_at_given_endpoints),
         TEST_OF_MAP(test_older_map_of_its_own_group_is_refused),
         TEST_OF_MAP(test_newer_map_of_its_own_group_needs_no_wait),
