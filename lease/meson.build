@@ -5,7 +5,7 @@ lease_sources = files(
   'group/backup.c',
   'group/map_change.c', 'group/migration.c', 'group/order.c', 'group/pack.c', 'group/placement.c',
   'group/countdowns.c',
-  'group/records.c', 'group/report.c', 'group/rows.c', 'group/unpack.c',
+  'group/records.c', 'group/recovery.c', 'group/report.c', 'group/rows.c', 'group/unpack.c',
   'loader/history.c', 'loader/load.c', 'loader/new_cell.c', 'loader/salvage.c',
   'loader/salvage_acl.c', 'loader/salvage_clues.c',
   'loader/salvage_znodes.c', 'loader/session.c', 'loader/wrapper.c',

@@ -4,7 +4,7 @@ service_sources = files(
   'core/exceeded.c', 'core/first_admin.c', 'core/group.c', 'core/group_orders.c', 'core/limits.c',
   'core/group_status.c', 'core/shortage.c',
   'core/budgets.c', 'core/watch/budget.c', 'core/znode/budget.c',
-  'core/forward.c', 'core/group_timeouts.c', 'core/leader.c', 'core/map_check.c',
+  'core/forward.c', 'core/gate.c', 'core/group_timeouts.c', 'core/leader.c', 'core/map_check.c',
   'core/locks.c', 'core/members.c', 'core/memory.c', 'core/operators.c', 'core/overview.c',
   'core/ownership.c', 'core/queue.c', 'core/read_levels.c', 'core/reads.c', 'core/replies.c',
   'core/reports.c', 'core/service.c', 'core/session_list.c', 'core/sessions.c', 'core/shutdown.c',
@@ -32,13 +32,13 @@ mover_lib = static_library('mover',
   'mover/change.c', 'mover/decide.c', 'mover/goal.c', 'mover/migrate.c', 'mover/mover.c',
   'mover/cut.c',
   'mover/names.c', 'mover/prepare.c', 'mover/settle.c', 'mover/survey.c', 'mover/target.c',
-  'mover/duplicates.c', 'mover/finish.c', 'mover/window.c',
+  'mover/duplicates.c', 'mover/finish.c', 'mover/lost.c', 'mover/window.c',
   include_directories: root)
 
 # A master's routine work for its group.  It is pure too.
 steward_lib = static_library('steward',
   'steward/acl_diff.c', 'steward/acl_sync.c', 'steward/acls.c', 'steward/endpoints.c',
-  'steward/finish.c', 'steward/stalls.c', 'steward/steward.c',
+  'steward/finish.c', 'steward/questions.c', 'steward/stalls.c', 'steward/steward.c',
   include_directories: root, link_with: [mover_lib, service_lib])
 
 # What is on disk, and the thread that writes it.

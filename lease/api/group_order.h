@@ -44,7 +44,9 @@ enum group_step {
 
     /* Returns only the cell's state (struct group_report), including a hash of its ACLs. */
     GROUP_LOOK = 1,
-    /* Returns the text of the cell's shard map. */
+    /* Returns the text of the cell's shard map.  With `peer`, this is the *question* by which the
+     * master of that cell checks that it is still a member.  A cell that has marked `peer` answers
+     * GROUP_BUSY, and voids the mark if it may. */
     GROUP_MAPS,
     /* Returns a page of the cell's top-level names, except those that every cell has (acl/ and the
      * map file). */
@@ -109,7 +111,18 @@ enum group_step {
     /* A query after which the master starts no cross-cell transaction and no migration for
      * a while, so that a backup can cut all cells between them. */
     GROUP_HOLD,
-    GROUP_STEP_LAST = GROUP_HOLD,
+
+    /* Cells below PAXOS_LEVEL_STEPS refuse the remaining steps. */
+
+    /* Adds lost cells to the cell's struct group_mark.  An empty list voids the mark, except for
+     * its barred cells.  Each change of the mark issues a new number. */
+    GROUP_MARK,
+    /* Only a cell's own master issues this order, when another cell has first confirmed its
+     * membership.  From then on the cell serves only with standing; see lockd/core/gate.h. */
+    GROUP_REQUIRE_STANDING,
+    /* A query by which an operator gives the cell standing. */
+    GROUP_CONFIRM,
+    GROUP_STEP_LAST = GROUP_CONFIRM,
 };
 
 /* Bits that select a cell's outgoing migration, its incoming one, or both.  If the other cell of a
@@ -164,7 +177,13 @@ struct group_order {
              * cell has failed permanently or this cell was restored from a backup.  They don't
              * block the map change. */
             uint8_t orphans;
+            /* If the change gives cells up: the number of the cell's mark, and `sealed_epoch` of
+             * its report.  The cell refuses unless both are still the same.  0: no such check. */
+            uint64_t mark, known_sealed_epoch;
         } seal;
+        struct {
+            struct bytes cells; /* The ids of the lost cells, each a u64. */
+        } mark;
         struct {
             /* The number that the cell issued when this map change began (GROUP_SEAL). */
             uint64_t seal;
@@ -295,6 +314,7 @@ struct group_report {
     enum group_verdict verdict;
     enum group_membership membership;
     bool locks_closed;
+    bool lacks_standing; /* Only in the answer to a question; never from builds before 0.5.0. */
     uint64_t cell;
     uint64_t epoch; /* The version of the cell's current map; 0 if it has none. */
     /* The epoch of the new map in the last map change that this cell began (GROUP_SEAL), even if
@@ -318,6 +338,8 @@ struct group_report {
     union {
         struct bytes data; /* The result of any query, for code that only copies or encodes it. */
         struct bytes map;  /* GROUP_MAPS: the map's text; empty if the cell has no such map. */
+        /* GROUP_LOOK: an encoded struct group_recovery.  Empty below PAXOS_LEVEL_STEPS. */
+        struct bytes recovery;
         /* GROUP_NAMES: sorted names, each followed by '\n'; empty if there are no more.  With
          * `instances`, a slash and the instance number in hexadecimal come before the '\n'. */
         struct bytes names;
@@ -357,7 +379,13 @@ static inline uint64_t group_size_pause_ms(struct group_size size)
 
 static inline bool group_is_query(enum group_step step)
 {
-    return step <= GROUP_READ || step == GROUP_READ_ACLS || step == GROUP_HOLD;
+    return step <= GROUP_READ || step == GROUP_READ_ACLS || step == GROUP_HOLD ||
+           step == GROUP_CONFIRM;
+}
+
+static inline bool group_is_question(const struct group_order *order)
+{
+    return order->step == GROUP_MAPS && order->peer != 0;
 }
 
 /* Makes the nonce of a GROUP_SEAL, which is never 0.  The cell stores the nonce, so its lowest bit
@@ -379,7 +407,7 @@ static inline const char *group_step_text(enum group_step step)
         "",       "look", "maps",     "names",    "probe",  "read",   "seal",
         "assign", "open", "announce", "withdraw", "freeze", "expect", "piece",
         "full",   "give", "take",     "ack",      "thaw",   "drop",   "give-up",
-        "read-acls", "copy-acls", "hold"};
+        "read-acls", "copy-acls", "hold", "mark", "require-standing", "confirm"};
     return texts[step];
 }
 
@@ -412,6 +440,9 @@ struct group_raw_order {
 /* Bits of `flags` in the orders of a migration. */
 enum { GROUP_FLAG_LARGE = 1, GROUP_FLAG_EXACT_TIMES = 2 };
 
+/* Bits in a report.  Builds before 0.5.0 read any bit as the first, but ask no questions. */
+enum { GROUP_FLAG_CLOSED = 1, GROUP_FLAG_NO_STANDING = 2 };
+
 static inline struct group_raw_order group_order_to_raw(const struct group_order *o)
 {
     struct group_raw_order raw = {.step = o->step,
@@ -433,6 +464,9 @@ static inline struct group_raw_order group_order_to_raw(const struct group_order
         raw.amount = o->seal.known_epoch;
         raw.flags = o->seal.orphans;
         raw.data = o->seal.map;
+        raw.ticket = (struct group_ticket){o->seal.mark, o->seal.known_sealed_epoch};
+    } else if (o->step == GROUP_MARK) {
+        raw.data = o->mark.cells;
     } else if (o->step == GROUP_ASSIGN) {
         raw.number = o->assign.seal;
         raw.amount = o->assign.restored;
@@ -487,6 +521,10 @@ static inline struct group_order group_order_from_raw(const struct group_raw_ord
         o.seal.known_epoch = raw->amount;
         o.seal.orphans = raw->flags;
         o.seal.map = raw->data;
+        o.seal.mark = raw->ticket.number;
+        o.seal.known_sealed_epoch = raw->ticket.secret;
+    } else if (o.step == GROUP_MARK) {
+        o.mark.cells = raw->data;
     } else if (o.step == GROUP_ASSIGN) {
         o.assign.seal = raw->number;
         o.assign.restored = raw->amount == 1;
@@ -608,7 +646,8 @@ static inline void group_report_encode(const struct group_report *report, struct
     write_u8(w, GROUP_FORMAT);
     write_u8(w, (uint8_t)report->verdict);
     write_u8(w, (uint8_t)report->membership);
-    write_u8(w, report->locks_closed);
+    write_u8(w, (uint8_t)((report->locks_closed ? GROUP_FLAG_CLOSED : 0) |
+                          (report->lacks_standing ? GROUP_FLAG_NO_STANDING : 0)));
     write_u64(w, report->cell);
     write_u64(w, report->epoch);
     write_u64(w, report->sealed_epoch);
@@ -632,7 +671,9 @@ static inline bool group_report_decode(struct bytes bytes, struct group_report *
     const uint8_t membership = read_u8(&r);
     report->verdict = (enum group_verdict)verdict;
     report->membership = (enum group_membership)membership;
-    report->locks_closed = read_u8(&r) != 0;
+    const uint8_t flags = read_u8(&r);
+    report->locks_closed = (flags & GROUP_FLAG_CLOSED) != 0;
+    report->lacks_standing = (flags & GROUP_FLAG_NO_STANDING) != 0;
     report->cell = read_u64(&r);
     report->epoch = read_u64(&r);
     report->sealed_epoch = read_u64(&r);

@@ -88,7 +88,8 @@ struct wire_member {
 #define WIRE_GROUP_LINK_ENTRIES(FIELD, OBJECT, LIST) \
     FIELD(TEXT, cell, "cell", REQUIRED, "The other cell's name.") \
     FIELD(TEXT, state, "state", REQUIRED, \
-          "One of up, silent (the cell doesn't answer) and refused (an operator must act).") \
+          "One of up, silent (the cell doesn't answer), refused (an operator must act) and " \
+          "stranger (a cell with another id answers).") \
     FIELD(TEXT, reason, "reason", OPTIONAL, "Why the link isn't up, and what to do about it.")
 
 /* A master's connection to another cell of its group. */
@@ -145,6 +146,8 @@ struct wire_budget {
     FIELD(BOOL, group_waiting, "group_waiting", OPTIONAL, \
           "This replica is the master, but serves only operators until another cell confirms " \
           "that the group still includes this cell.") \
+    FIELD(BOOL, group_never_confirmed, "group_never_confirmed", OPTIONAL, \
+          "No other cell has ever confirmed this member, so it wouldn't wait after a restart.") \
     FIELD(TEXT, group_move, "group_move", OPTIONAL, \
           "The phase of this cell's oldest unfinished move: announced, frozen or given at its " \
           "source, receiving or received at its destination.") \

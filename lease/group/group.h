@@ -18,6 +18,7 @@
 #define LEASE_GROUP_GROUP_H
 
 #include "lease/api/group_order.h"
+#include "lease/api/group_recovery.h"
 #include "lease/lease.h"
 
 /* Returns true if this cell has a group's shard map, or is in the middle of joining a group.
@@ -38,6 +39,28 @@ bool lease_group_is_given_up_by(const struct lease_state *l, struct bytes map);
 
 /* Returns true if the cell is sealed for a map change that gives up all the members it omits. */
 bool lease_group_seal_gives_up(const struct lease_state *l);
+
+/* Parses the map with which this cell is sealed.  Returns false if it isn't sealed.  The result is
+ * valid until the state changes. */
+bool lease_group_next_map(const struct lease_state *l, struct group_map *ret_map);
+
+/* Returns true if a map change is in progress, and the next map no longer lists this cell. */
+bool lease_group_is_leaving(const struct lease_state *l);
+
+/* Returns true if `map`, which is in force in another cell and omits this one, proves that the
+ * change for which this cell is sealed can't finish.  The cell then accepts a GROUP_SEAL with
+ * `map`, whatever its epoch. */
+bool lease_group_seal_is_futile(const struct lease_state *l, const struct group_map *map);
+
+/* Returns the cell's state for movers that give up cells.  `is_waiting` is false. */
+struct group_recovery lease_group_recovery(const struct lease_state *l);
+
+/* Returns the number from which a cell that is restored from this state at the Unix time `wall_ms`
+ * continues its revisions and generations.  It exceeds all that the lost cell has issued. */
+uint64_t lease_restore_floor(const struct lease_state *l, uint64_t wall_ms);
+
+/* Returns true if the cell has executed GROUP_REQUIRE_STANDING. */
+bool lease_group_requires_standing(const struct lease_state *l);
 
 /* The reasons for which a request gets LEASE_PAUSED. */
 enum lease_pause {

@@ -9,6 +9,7 @@
  *     placement.c    decides which cell serves a name; links sessions across cells
  *     order.c        decodes an order, and calls the function that executes it
  *     map_change.c   the orders that change the map; the effect of a restore from backup
+ *     recovery.c     the orders that mark lost cells, and that make this cell require standing
  *     migration.c    the orders that migrate a directory
  *     pack.c         serialises a directory for a migration, and removes the directory
  *     unpack.c       validates a serialised directory, and recreates the directory
@@ -30,11 +31,6 @@
 #include "lease/state/lock.h"
 
 enum {
-    /* The source cell's revision keeps growing while it migrates a directory.  So the destination
-     * cell skips this many revisions, and its revisions then exceed any that clients saw at the
-     * source. */
-    GROUP_REVISION_GAP = 1 << 20,
-    GROUP_LARGE_REVISION_GAP = 1 << 28, /* A large directory may be frozen for many minutes. */
     GROUP_PIECES_MAX = GROUP_MIGRATION_BYTES_MAX / GROUP_PIECE_MAX,
     /* 16 GiB.  A directory with all that the limits of a cell allow has less than 12 GiB. */
     GROUP_LARGE_PIECES_MAX = 1 << 16,
@@ -89,6 +85,11 @@ struct group {
     uint32_t freeze_ms;
     struct migration outgoing, incoming;
     uint64_t acls_version; /* See lease_acls_version(). */
+    bool requires_standing;
+    /* `known_epoch` of the order that has sealed the cell; 0 if it isn't sealed, or that order was
+     * older than LEASE_VERSION_STEPS. */
+    uint64_t seal_known_epoch;
+    struct group_mark mark;
 
     /* The following members aren't stored in this record, but rebuilt from other records. */
 
@@ -230,9 +231,6 @@ struct lease_placement group_paused(const struct group *g, enum lease_pause why)
 struct lease_placement group_check_reservations(const struct lease_state *l,
                                                 const struct lease_command *c);
 
-/* Returns true if a map change is in progress, and the next map no longer lists this cell. */
-bool group_is_leaving(const struct lease_state *l);
-
 /* Call whenever a node changes.  If the node's directory has already been serialised for an
  * uncommitted migration, this cancels the migration, because the serialised copy is out of date. */
 void group_path_changed(struct lease_state *l, struct bytes path);
@@ -317,7 +315,7 @@ typedef enum group_verdict group_execute(struct lease_state *l, const struct lea
 group_execute order_seal, order_assign, order_open, order_give_up;
 group_execute order_announce, order_withdraw, order_freeze, order_give, order_ack, order_thaw;
 group_execute order_expect, order_piece, order_full, order_take, order_drop;
-group_execute order_copy_acls;
+group_execute order_copy_acls, order_mark, order_require_standing;
 void effects_copy_acls(const struct effects_context *f, const struct group_order *order);
 
 /* Validate a GROUP_READ_ACLS, and append the page that answers it. */
@@ -338,6 +336,9 @@ void announcements_withdraw_all(struct lease_state *l);
  * `instances`. */
 void group_relocated(struct lease_state *l, const struct lease_at *at, struct bytes name,
                      uint64_t revision, uint64_t instances);
+
+/* Bars the marked cells that `map` omits. */
+void mark_bar_omitted(struct group_mark *mark, const struct group_map *map);
 
 /* Returns a hash of the cell's access control lists: everything in acl/, and the names of the lists
  * that protect the root directory.  Cells with the same lists get the same hash. */

@@ -33,20 +33,29 @@
 
 /* -------------------------------------------------------------------- seal */
 
-static void next_map(const struct lease_state *l, struct group_map *ret_map)
+bool lease_group_next_map(const struct lease_state *l, struct group_map *ret_map)
 {
-    const bool valid = group_map_parse(piece_data(l, l->group->seal, 0), ret_map);
-    assert(valid);
-}
-
-bool group_is_leaving(const struct lease_state *l)
-{
-    struct group_map map;
-    if (l->group->seal == 0) {
+    if (l->group == NULL || l->group->seal == 0) {
         return false;
     }
-    next_map(l, &map);
-    return group_cell_by_id(&map, l->group->cell) == NULL;
+    const bool valid = group_map_parse(piece_data(l, l->group->seal, 0), ret_map);
+    assert(valid);
+    return true;
+}
+
+bool lease_group_is_leaving(const struct lease_state *l)
+{
+    struct group_map map;
+    return lease_group_next_map(l, &map) && group_cell_by_id(&map, l->group->cell) == NULL;
+}
+
+/* The cell in which `map` is in force refuses a change whose mover didn't know that map. */
+bool lease_group_seal_is_futile(const struct lease_state *l, const struct group_map *map)
+{
+    const struct group *g = l->group;
+    return g->seal_known_epoch != 0 && map->epoch > g->seal_known_epoch &&
+           g->membership == GROUP_MEMBER && group_names_count(l) == 0 &&
+           group_cell_by_id(map, g->cell) == NULL;
 }
 
 bool lease_group_seal_gives_up(const struct lease_state *l)
@@ -60,12 +69,9 @@ static bool is_of_other_group(const struct lease_state *l, const struct group_ma
     if (g->membership != GROUP_ALONE) {
         return !bytes_equal(g->map.name, map->name);
     }
-    if (g->seal == 0) {
-        return false;
-    }
     struct group_map joined;
-    next_map(l, &joined);
-    return joined.cells_count > 1 && !bytes_equal(joined.name, map->name);
+    return lease_group_next_map(l, &joined) && joined.cells_count > 1 &&
+           !bytes_equal(joined.name, map->name);
 }
 
 /* Returns true if this migration prevents a map change from starting.  The change lists every
@@ -77,6 +83,22 @@ static bool migration_blocks_seal(const struct group *g, const struct migration 
 {
     return migration->phase != GROUP_IDLE && g->membership != GROUP_RESTORED &&
            !(peer_is_lost && group_cell_by_id(map, migration->peer) == NULL);
+}
+
+/* A map must be newer than the last one that was proposed to this cell, and its sender must have
+ * seen this cell's map, or it may not know all cells.  A recovery's epoch comes from the clock, and
+ * so doesn't show that its sender has seen the last proposal. */
+static bool seal_is_outdated(const struct lease_state *l, const struct group_order *order,
+                             const struct group_map *map)
+{
+    const struct group *g = l->group;
+    const bool is_in_force_elsewhere = order->seal.known_epoch == map->epoch;
+    const bool has_mark = l->version >= LEASE_VERSION_STEPS && order->seal.mark != 0;
+    return (map->epoch <= g->sealed_epoch &&
+            !(is_in_force_elsewhere && lease_group_seal_is_futile(l, map))) ||
+           (g->membership != GROUP_ALONE && g->map.epoch > order->seal.known_epoch) ||
+           (has_mark && (order->seal.mark != g->mark.number ||
+                         order->seal.known_sealed_epoch != g->sealed_epoch));
 }
 
 static enum group_verdict check_seal(const struct lease_state *l, const struct group_order *order,
@@ -98,11 +120,7 @@ static enum group_verdict check_seal(const struct lease_state *l, const struct g
     if (is_of_other_group(l, map)) {
         return GROUP_OTHER_GROUP;
     }
-    /* Refuse the proposed map unless it is newer than the last one proposed to this cell.  Also
-     * refuse it if the sender hasn't seen this cell's current map, because the sender may then not
-     * know all cells. */
-    if (map->epoch <= g->sealed_epoch ||
-        (g->membership != GROUP_ALONE && g->map.epoch > order->seal.known_epoch)) {
+    if (seal_is_outdated(l, order, map)) {
         return GROUP_OUTDATED;
     }
     const bool busy = g->outgoing.phase == GROUP_PENDING ||
@@ -134,7 +152,7 @@ static void unseal(struct lease_state *l)
 {
     if (l->group->seal != 0) {
         pieces_remove(l, l->group->seal);
-        l->group->seal = 0;
+        l->group->seal = l->group->seal_known_epoch = 0;
     }
 }
 
@@ -170,6 +188,12 @@ enum group_verdict order_seal(struct lease_state *l, const struct lease_at *at,
     g->nonce = order->seal.nonce;
     g->seal = group_next_number(l);
     piece_add(l, g->seal, 0, order->seal.map);
+    if (l->version >= LEASE_VERSION_STEPS) {
+        g->seal_known_epoch = order->seal.known_epoch;
+        if (order->seal.mark != 0) {
+            mark_bar_omitted(&g->mark, &map);
+        }
+    }
     return GROUP_DONE;
 }
 
@@ -311,15 +335,14 @@ static void put_in_force(struct lease_state *l, const struct lease_at *at,
 enum group_verdict order_open(struct lease_state *l, const struct lease_at *at,
                               const struct group_order *order)
 {
-    const struct group *g = l->group;
+    struct group *g = l->group;
+    struct group_map map;
     if (order->open.revision_floor >= GROUP_NUMBER_MAX) {
         return GROUP_MALFORMED;
     }
-    if (g->seal == 0 || order->open.seal != g->seal) {
+    if (order->open.seal != g->seal || !lease_group_next_map(l, &map)) {
         return GROUP_OUTDATED;
     }
-    struct group_map map;
-    next_map(l, &map);
     const bool is_in_map = group_cell_by_id(&map, g->cell) != NULL;
     const bool has_served = g->membership == GROUP_MEMBER || g->membership == GROUP_FORMER;
     if (!is_in_map && has_served && group_names_count(l) > 0) {
@@ -333,6 +356,7 @@ enum group_verdict order_open(struct lease_state *l, const struct lease_at *at,
         keep_overrides_of(l, 0);
     }
     unseal(l);
+    g->mark = (struct group_mark){.number = 0};
     return GROUP_DONE;
 }
 
@@ -396,6 +420,8 @@ void group_restored(struct lease_state *l)
     }
     keep_overrides_of(l, 0);
     unseal(l);
+    g->mark = (struct group_mark){.number = 0};
+    g->requires_standing = false; /* The new cell may have no links to the others. */
     if (g->membership != GROUP_ALONE) {
         g->membership = GROUP_RESTORED;
     }

@@ -26,13 +26,16 @@ static const struct {
     [GROUP_TAKE] = {order_take, false},         [GROUP_ACK] = {order_ack, false},
     [GROUP_THAW] = {order_thaw, false},         [GROUP_DROP] = {order_drop, false},
     [GROUP_GIVE_UP] = {order_give_up, true},    [GROUP_COPY_ACLS] = {order_copy_acls, false},
+    [GROUP_MARK] = {order_mark, false},
+    [GROUP_REQUIRE_STANDING] = {order_require_standing, false},
 };
 
 static enum group_verdict execute(struct lease_state *l, const struct lease_at *at,
                                   const struct lease_command *c)
 {
     struct group_order order;
-    if (!group_order_decode(c->order, &order) || steps[order.step].execute == NULL) {
+    if (!group_order_decode(c->order, &order) || steps[order.step].execute == NULL ||
+        (order.step >= GROUP_MARK && l->version < LEASE_VERSION_STEPS)) {
         return GROUP_MALFORMED;
     }
     /* Refuse an order that is addressed to a different cell; `c->group.cell` is this cell's id.  A

@@ -194,7 +194,7 @@ void lease_group_query(const struct lease_state *l, uint64_t cell, const struct 
         report.verdict = GROUP_OTHER_CELL;
     } else if (query->step == GROUP_LOOK) {
         report.acls_digest = group_acls_digest(l);
-    } else if (query->step != GROUP_NAMES) {
+    } else if (query->step != GROUP_NAMES && query->step != GROUP_CONFIRM) {
         report.verdict = answer(l, query, &report);
     }
     group_report_encode(&report, w);

@@ -5,7 +5,10 @@
  *
  *     group     u8 membership | u64 cell, last_number, sealed_epoch, seal, nonce, relocations,
  *               relocated, announced_to | u32 freeze_ms | the outgoing and then the incoming
- *               migration, as group_migration_encode() writes them | u64 acls_version, unless 0
+ *               migration, as group_migration_encode() writes them | u64 acls_version |
+ *               u8 requires_standing | u64 seal_known_epoch | the mark, as group_mark_encode()
+ *               writes it.  The last three are left out if all are 0, and then so is an
+ *               acls_version of 0.
  *     name      u64 cell | u64 seal | u8 length, name
  *     binding   u64 cell | u64 partner | u64 first, u64 last deferred request
  *     piece     u64 checksum | u32 size | the data
@@ -14,6 +17,11 @@
 #include "paxos/base/pure.h"
 
 #define RECORD_AS(type, record) tree_entry(record, const struct type, record)
+
+static bool has_recovery_state(const struct group *g)
+{
+    return g->requires_standing || g->seal_known_epoch != 0 || g->mark.number != 0;
+}
 
 static void encode_group(const struct group *g, struct writer *w)
 {
@@ -28,8 +36,13 @@ static void encode_group(const struct group *g, struct writer *w)
     const struct group_migration incoming = migration_view(&g->incoming);
     group_migration_encode(&outgoing, w);
     group_migration_encode(&incoming, w);
-    if (g->acls_version != 0) {
+    if (g->acls_version != 0 || has_recovery_state(g)) {
         write_u64(w, g->acls_version);
+    }
+    if (has_recovery_state(g)) {
+        write_u8(w, g->requires_standing);
+        write_u64(w, g->seal_known_epoch);
+        group_mark_encode(&g->mark, w);
     }
 }
 
@@ -86,11 +99,23 @@ static bool load_migration(struct reader *r, struct migration *ret_migration)
     return row.phase == GROUP_IDLE ? row.pieces == 0 : top_valid(row.name);
 }
 
-static bool load_acls_version(struct reader *r, struct group *g)
+static bool load_recovery_state(struct reader *r, struct group *g)
 {
-    const bool is_stored = !read_done(r);
-    g->acls_version = is_stored ? read_u64(r) : 0;
-    return is_stored == (g->acls_version != 0) && g->acls_version < LEASE_NUMBER_MAX;
+    const uint8_t requires_standing = read_u8(r);
+    g->requires_standing = requires_standing == 1;
+    g->seal_known_epoch = read_u64(r);
+    return requires_standing <= 1 && group_mark_decode(r, &g->mark) && has_recovery_state(g) &&
+           g->mark.number <= g->last_number && (g->seal != 0 || g->seal_known_epoch == 0);
+}
+
+static bool load_optional_members(struct reader *r, struct group *g)
+{
+    if (read_done(r)) {
+        return true;
+    }
+    g->acls_version = read_u64(r);
+    return g->acls_version < LEASE_NUMBER_MAX &&
+           (read_done(r) ? g->acls_version != 0 : load_recovery_state(r, g));
 }
 
 /* Loads `struct group` from its stored form.  Returns NULL if the stored data is invalid.  The
@@ -112,7 +137,7 @@ static struct record *load_group(struct lease_state *l, struct record_key key, s
     g->freeze_ms = read_u32(r);
     const struct node *file = node_child(l->root, group_file_name());
     const bool valid = load_migration(r, &g->outgoing) && load_migration(r, &g->incoming) &&
-                       load_acls_version(r, g) && read_done(r) &&
+                       load_optional_members(r, g) && read_done(r) &&
                        (membership == GROUP_ALONE ||
                         (file != NULL && group_map_parse(node_content(file), &g->map)));
     g->membership = valid ? (enum group_membership)membership : GROUP_ALONE;

@@ -243,7 +243,7 @@ static enum lease_rc start_txn(struct lease_state *l, const struct lease_at *at,
     struct lease_decision known;
     /* A cell that is leaving the group must not become a coordinator: once it has left the shard
      * map, participants can no longer ask it for the decision. */
-    if (g->membership != GROUP_MEMBER || group_is_leaving(l)) {
+    if (g->membership != GROUP_MEMBER || lease_group_is_leaving(l)) {
         return pause_txn(l, LEASE_PAUSE_SEALED);
     }
     if (!has_room(l, c) ||

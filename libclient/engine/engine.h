@@ -100,6 +100,9 @@ enum engine_use {
                          * connection fails, its calls end at once. */
 };
 
+/* The error for an endpoint at which a cell without `only_cell_id` answers. */
+#define ENGINE_STRANGER "it belongs to a different cell from the one in the group's map"
+
 struct engine_config {
     const char *endpoints; /* "host[:port],unix:/path,..."; copied. */
     const char *label;     /* For the sessions; copied, cut to WIRE_LABEL_MAX bytes. */
@@ -108,6 +111,7 @@ struct engine_config {
     bool only_given;       /* Learn no other endpoints from the cell. */
     const char *only_cell; /* Use only the cell of this name, and not its group; copied.  NULL:
                             * the first cell that answers.  No endpoint may be local then. */
+    uint64_t only_cell_id; /* With `only_cell`: the id that the cell must have; 0: any. */
     bool tls;              /* New connections are expensive, for the replica too. */
     uint64_t seed;         /* For jitter. */
     lockd_logged *log;     /* NULL: no log. */

@@ -12,7 +12,7 @@ static void on_status(struct call *c, uint64_t now_ms, const struct wire_reply *
         call_reply_malformed(c, now_ms, "the reply lacks the status");
         return;
     }
-    if (!status->serving) { /* Any replica answers this request, even a former master. */
+    if (!wire_is_master(status)) { /* Any replica answers this request, even a former master. */
         call_enqueue(c, /* front= */ true);
         link_refused(c->engine, now_ms, status->master_address);
         return;

@@ -515,7 +515,11 @@ static void not_serving(struct engine *e, uint64_t now_ms, const struct wire_sta
         stop_at_dead_end(e, now_ms, status);
     } else {
         endpoints_set_misfit(&e->endpoints, /* misfit= */ false);
-        set_not_serving(e, status->master_address);
+        if (status->group_waiting) {
+            engine_set_trouble(e, "its cell was down, and waits until its group confirms it");
+        } else {
+            set_not_serving(e, status->master_address);
+        }
     }
     if (e->link.answers_reads) {
         call_queues_pump_replica_reads(e, now_ms);
@@ -552,6 +556,22 @@ static bool is_our_cell(struct engine *e, struct wire_text name)
            (name.size == strlen(e->cell) && memcmp(e->cell, name.data, name.size) == 0);
 }
 
+/* A replica that has yet to join its cell has no id, and answers nothing. */
+static bool is_stranger(const struct engine *e, const struct wire_status *status)
+{
+    uint64_t id;
+    return e->config.only_cell_id != 0 &&
+           group_parse_number(bytes_of(status->cell_id.data, status->cell_id.size), 16, &id) &&
+           id != 0 && id != e->config.only_cell_id;
+}
+
+/* A master that waits for its group still answers operators and other cells. */
+static bool is_usable_master(const struct engine *e, const struct wire_status *status)
+{
+    return status->serving || (status->group_waiting && (e->config.use == ENGINE_RAW_MASTER ||
+                                                         e->config.only_cell_id != 0));
+}
+
 static void on_probe_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     struct engine *e = c->engine;
@@ -566,6 +586,10 @@ static void on_probe_answered(struct call *c, uint64_t now_ms, const struct wire
     }
     if (reply->error != WIRE_OK || status == NULL) {
         link_leave(e, now_ms, "it refuses cell.status");
+        return;
+    }
+    if (is_stranger(e, status)) {
+        link_on_refused(e, now_ms, ENGINE_STRANGER);
         return;
     }
     if (!is_our_cell(e, status->cell) || forwarding_is_astray(e, status)) {
@@ -585,7 +609,8 @@ static void on_probe_answered(struct call *c, uint64_t now_ms, const struct wire
     nearby_note_status(e, status);
     e->link.members_ms = now_ms + random_between(&e->endpoints, MEMBERS_MS / 2, MEMBERS_MS);
     endpoints_note_epoch(&e->endpoints, status->epoch);
-    if (e->link.state == LINK_LEAVING || (e->link.state == LINK_READY && status->serving) ||
+    const bool is_master = is_usable_master(e, status);
+    if (e->link.state == LINK_LEAVING || (e->link.state == LINK_READY && is_master) ||
         (e->link.state == LINK_REPLICA && !wire_is_forming(status))) {
         if (e->link.state == LINK_READY) {
             choose_spare(e);
@@ -593,9 +618,9 @@ static void on_probe_answered(struct call *c, uint64_t now_ms, const struct wire
         e->link.idle_probes++;
         return;
     }
-    if (status->serving && is_stale(&e->link, now_ms, status)) {
+    if (is_master && is_stale(&e->link, now_ms, status)) {
         link_leave(e, now_ms, "its master is older than one already seen");
-    } else if (status->serving) {
+    } else if (is_master) {
         use_master(e, now_ms, status);
     } else {
         not_serving(e, now_ms, status);

@@ -33,7 +33,7 @@ void raw_answered(struct call *c, uint64_t now_ms, const struct wire_reply *repl
                   struct wire_text line)
 {
     struct engine *e = c->engine;
-    const bool deposed = reply->status != NULL && !reply->status->serving;
+    const bool deposed = reply->status != NULL && !wire_is_master(reply->status);
     if (e->config.use == ENGINE_RAW_MASTER && (deposed || error_is_not_master(reply->error))) {
         if (c->request.method == OP_CELL_TRANSFER) {
             /* Don't retry a transfer.  The next master may be the result of an earlier attempt,

@@ -8,7 +8,8 @@
  * would otherwise vote.  Numbers that clients still have from the old cell can't conflict with
  * those of the new one:
  *
- *     revisions, tokens, generations    continue from the Unix time in seconds x 2^21
+ *     revisions, tokens, generations    continue from the Unix time in seconds x 2^21, plus
+ *                                       2^46 in a group
  *     epochs                            continue from the Unix time in seconds, as a round
  *     sessions                          have all ended
  *     locks                             stay closed until the last old lease has run out
@@ -18,6 +19,7 @@
 #include "lockd/boot/internal.h"
 
 #include "lease/group/backup.h"
+#include "lease/group/group.h"
 #include "lockd/core/first_admin.h"
 #include "lockd/boot/owner.h"
 #include "lockd/store/backup.h"
@@ -31,10 +33,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum {
-    REVISION_BITS = 21,          /* No cell sustains 2^21 changes per second. */
-    NEW_CELL_EPOCH_IDS = 0xffff, /* The highest replica id that an epoch can contain. */
-};
+enum { NEW_CELL_EPOCH_IDS = 0xffff }; /* The highest replica id that an epoch can contain. */
 
 /* ------------------------------------------------------------------ the state */
 
@@ -193,7 +192,7 @@ static uint64_t start_new_cell(struct recovery *recovery, uint64_t round, uint64
     ret_cell->revision = lease_position(recovery->state).revision;
     ret_cell->sessions = lease_counts(recovery->state).sessions;
     ret_cell->closed_ms = LEASE_SESSION_MS_MAX;
-    lease_convert_to_new_cell(recovery->state, seconds << REVISION_BITS,
+    lease_convert_to_new_cell(recovery->state, lease_restore_floor(recovery->state, wall_ms),
                               round << 16 | NEW_CELL_EPOCH_IDS, LEASE_SESSION_MS_MAX);
     ret_cell->first_revision = lease_position(recovery->state).revision;
     ret_cell->is_open = lease_has_no_acls(recovery->state);

@@ -165,7 +165,14 @@ static void take_events(struct route *r, uint64_t now_ms)
         }
         lockd_answer_free(event.answer);
     }
-    if (admitted && engine_is_refused(r->engine)) {
+    if (admitted && engine_is_refused(r->engine) &&
+        strstr(engine_last_error(r->engine), ENGINE_STRANGER) != NULL) {
+        fail(r, now_ms, ROUTE_STRANGER,
+             "%s; start the right cell, or if %s was restored or has new endpoints: lockctl "
+             "group add ENDPOINTS",
+             engine_last_error(r->engine), r->name);
+        admitted = false;
+    } else if (admitted && engine_is_refused(r->engine)) {
         fail(r, now_ms, ROUTE_LOCKED_OUT,
              "%s; all cells need TLS with the same CA, or none; see \"other_cells\" in "
              "lockd.conf(5)",
@@ -192,6 +199,7 @@ static void open_client(struct route *r, uint64_t now_ms)
     char error[CREDENTIAL_ERROR_MAX];
     const struct engine_config config = {.endpoints = r->endpoints,
                                          .only_cell = r->name,
+                                         .only_cell_id = r->cell,
                                          .connect_ms = CONNECT_MS,
                                          .seed = now_ms,
                                          .use =

@@ -56,6 +56,8 @@ enum route_state {
     /* Until an operator acts, the messages don't reach the other cell's two-phase commit code: for
      * example, the TLS handshake fails or this replica is denied access. */
     ROUTE_LOCKED_OUT,
+    /* Only cells with other ids answer at the endpoints, such as a restored cell or a drill. */
+    ROUTE_STRANGER,
 };
 
 /* Receives the answers to route_ask().  `content` is borrowed for the call, and is empty if the

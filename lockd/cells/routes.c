@@ -75,8 +75,9 @@ static void check_target(struct routes *all, struct target *t, uint64_t now_ms)
     const bool failed = route_check(t->route, now_ms) && all->handler.answered == NULL;
     log_state(all, t, now_ms, /* repeats= */ failed);
     if (failed) {
+        const enum route_state state = route_state(t->route);
         all->handler.failed(all->handler.context, t->cell,
-                            /* refused= */ route_state(t->route) != ROUTE_SILENT,
+                            /* refused= */ state == ROUTE_REFUSED || state == ROUTE_LOCKED_OUT,
                             route_why(t->route));
     }
 }

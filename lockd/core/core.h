@@ -93,6 +93,7 @@ struct service {
     bool in_group;                     /* A map is in force, or the cell is sealed. */
     bool may_join;                     /* This replica has queued an order of a mover. */
     bool sealed;                       /* A change of the map is under way. */
+    bool sealed_with_others;           /* Sealed, and the next map has another cell. */
     bool group_given_up;               /* The group has removed this cell as lost. */
     enum group_membership group_membership;
     uint64_t group_epoch;              /* The epoch of the map in force; 0: there is no map. */
@@ -120,6 +121,7 @@ struct service {
     struct group_status *group_status;
     struct orders *orders;
     struct map_check *map_check;
+    struct gate *gate;
     struct locks *locks;
     struct members *members;
     struct levels *levels;

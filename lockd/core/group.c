@@ -79,6 +79,7 @@ static void update_from_report(struct service *s)
     s->sealed = report.seal != 0;
     s->group_membership = report.membership;
     if (s->sealed && group_map_parse(report.map, &next)) {
+        s->sealed_with_others = next.cells_count > 1;
         g->next_root = next.cells[0].id;
         copy_name(g->next_names[g->next_count++], next.name);
         for (uint32_t i = 0; i < next.cells_count; i++) {
@@ -94,7 +95,7 @@ void group_refresh(struct service *s)
     s->in_group = lease_in_group(s->state);
     copy_name(s->group_name, map == NULL ? bytes_of(NULL, 0) : map->name);
     s->group_epoch = map == NULL ? 0 : map->epoch;
-    s->sealed = false;
+    s->sealed = s->sealed_with_others = false;
     s->group_membership = GROUP_ALONE;
     s->group_given_up = lease_group_is_given_up(s->state);
     s->group->next_count = 0;

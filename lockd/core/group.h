@@ -71,6 +71,10 @@ void group_destroy(struct service *s);
 /* Handles a client's request OP_GROUP_TAKE, OP_GROUP_ORDER or OP_GROUP_QUERY. */
 void orders_request(struct service *s, const struct service_request *request);
 
+/* Queues an order of this master to its own cell.  It is dropped if the queue is full or the
+ * mastership ends first. */
+void orders_queue_own(struct service *s, struct group_order order);
+
 /* Returns the step (the kind) of an encoded struct group_order, or 0 if it is malformed. */
 enum group_step order_step(struct bytes encoded);
 

@@ -16,6 +16,7 @@
 #include "lease/group/acl_copy.h"
 #include "lockd/core/commands.h"
 #include "lockd/core/credentials.h"
+#include "lockd/core/gate.h"
 #include "lockd/core/operators.h"
 #include "lockd/core/reads.h"
 #include "lockd/core/twophase/hold.h"
@@ -42,6 +43,28 @@ static struct bytes encode_short(const struct group_order *order, uint8_t room[S
     group_order_encode(order, &w);
     assert(!w.failed);
     return bytes_of(w.data, w.size);
+}
+
+/* ------------------------------------------------------ the master's orders */
+
+uint64_t service_steward_epoch(const struct service *s)
+{
+    return s->in_group && !s->closing && !s->group_given_up ? s->epoch : 0;
+}
+
+void orders_queue_own(struct service *s, struct group_order order)
+{
+    order.cell = s->cell_id;
+    const size_t size = SHORT_ORDER_MAX + group_order_to_raw(&order).data.size;
+    struct writer w = writer_over(keep_bytes(s, size), size);
+    group_order_encode(&order, &w);
+    assert(!w.failed);
+    const struct lease_command command = {.type = LEASE_CMD_GROUP,
+                                          .order = bytes_of(w.data, w.size),
+                                          .if_generation = LEASE_ANY,
+                                          .if_instance = LEASE_ANY,
+                                          .group.cell = s->cell_id};
+    commands_queue_own(s, &command, /* order= */ 0);
 }
 
 /* ----------------------------------------------------------------- requests */
@@ -85,11 +108,12 @@ static void request_order(struct service *s, const struct service_request *reque
     uint8_t room[SHORT_ORDER_MAX];
     const bool is_query = request->op == OP_GROUP_QUERY;
     if (!group_order_decode(request->order, &order) || group_is_query(order.step) != is_query ||
-        order.step == GROUP_GIVE_UP ||
+        order.step == GROUP_GIVE_UP || order.step == GROUP_REQUIRE_STANDING ||
         (order.step == GROUP_READ_ACLS && order.acls.data.size > LEASE_PATH_MAX)) {
         reply_to(s, request, SERVICE_BAD_ORDER);
-    } else if ((order.step == GROUP_COPY_ACLS || order.large) &&
-               s->level < PAXOS_LEVEL_ACL_COPIES) {
+    } else if (((order.step == GROUP_COPY_ACLS || order.large) &&
+                s->level < PAXOS_LEVEL_ACL_COPIES) ||
+               (order.step == GROUP_MARK && s->level < PAXOS_LEVEL_STEPS)) {
         reply_to(s, request, SERVICE_NOT_POSSIBLE)->members_rc = PAXOS_OLD_LEVEL;
     } else if (is_query) {
         orders_requested(s, order.step);
@@ -104,6 +128,23 @@ static void request_order(struct service *s, const struct service_request *reque
     }
 }
 
+/* In a cell with ACLs, only root, administrators and the group's replicas may send orders and
+ * queries.  Root can connect only on a replica's own machine, but a mover must reach all cells.
+ * A replica of any cell may ask the question, because this cell may not know that cell yet. */
+static bool may_order(const struct service *s, const struct service_request *request)
+{
+    struct group_order order;
+    if (request->op == OP_GROUP_TAKE || is_unrestricted(s, request->principal) ||
+        is_administrator(s, request->principal)) {
+        return true;
+    }
+    const bool decoded = group_order_decode(request->order, &order);
+    return decoded && group_is_question(&order)
+               ? replica_cell(request->principal).size > 0
+               : service_is_replica(s, request->principal) &&
+                     !(decoded && order.step == GROUP_CONFIRM);
+}
+
 void orders_request(struct service *s, const struct service_request *request)
 {
     /* A hold is part of a backup, so it needs the same right. */
@@ -113,11 +154,7 @@ void orders_request(struct service *s, const struct service_request *request)
         }
         return;
     }
-    /* Any client may complete a migration (OP_GROUP_TAKE).  In a cell with ACLs, only root,
-     * administrators and the group's replicas may send the other requests.  Root can connect only
-     * on a replica's own machine, but a mover must reach all cells. */
-    if (request->op != OP_GROUP_TAKE && !is_unrestricted(s, request->principal) &&
-        !is_administrator(s, request->principal) && !service_is_replica(s, request->principal)) {
+    if (!may_order(s, request)) {
         refuse_request(s, request, LEASE_DENIED);
     } else if (s->epoch == 0 || s->closing) {
         reply_to(s, request, SERVICE_NOT_MASTER);
@@ -174,6 +211,22 @@ void order_answer(struct service *s, const struct lease_result *result, struct s
 }
 
 /* Replaces the empty `data` with which the encoded report in `w` ends. */
+static void set_data(struct writer *w, struct bytes data)
+{
+    w->size -= sizeof(uint32_t);
+    write_bytes(w, data);
+}
+
+static void append_recovery(const struct service *s, struct writer *w)
+{
+    uint8_t room[GROUP_RECOVERY_SIZE_MAX];
+    struct writer encoded = writer_over(room, sizeof room);
+    struct group_recovery recovery = lease_group_recovery(s->state);
+    recovery.is_waiting = gate_is_waiting(s);
+    group_recovery_encode(&recovery, &encoded);
+    set_data(w, bytes_of(room, encoded.size));
+}
+
 static void append_size(const struct service *s, struct bytes name, enum group_verdict verdict,
                         struct writer *w)
 {
@@ -184,15 +237,35 @@ static void append_size(const struct service *s, struct bytes name, enum group_v
     uint8_t room[sizeof size];
     struct writer encoded = writer_over(room, sizeof room);
     group_size_encode(&size, &encoded);
-    w->size -= sizeof(uint32_t);
-    write_bytes(w, bytes_of(room, encoded.size));
+    set_data(w, bytes_of(room, encoded.size));
+}
+
+/* Rewrites the report in `w` for a replica that may belong to no member, and so must not learn the
+ * names and tickets of migrations. */
+static void answer_question(struct service *s, uint64_t asker, struct group_report report,
+                            struct writer *w)
+{
+    report.outgoing = report.incoming = (struct group_migration){.phase = GROUP_IDLE};
+    report.lacks_standing = service_gate(s, s->now_ms) != SERVICE_SERVING;
+    report.map = keep_copy(s, report.map);
+    if (report.verdict == GROUP_DONE && !gate_admits_question(s, asker)) {
+        report.verdict = GROUP_BUSY;
+    }
+    w->size = 0;
+    group_report_encode(&report, w);
 }
 
 /* Adds what only the master has to the encoded report in `w`, which answers `query`. */
 static void complete_report(struct service *s, const struct group_order *query, struct writer *w)
 {
     struct group_report report;
-    if (s->epoch == 0 || !group_report_decode(bytes_of(w->data, w->size), &report)) {
+    if (!group_report_decode(bytes_of(w->data, w->size), &report)) {
+        return;
+    }
+    if (group_is_question(query)) {
+        answer_question(s, query->peer, report, w);
+    }
+    if (s->epoch == 0) {
         return;
     }
     if (query->step == GROUP_READ && report.verdict == GROUP_DONE) {
@@ -201,6 +274,10 @@ static void complete_report(struct service *s, const struct group_order *query, 
     } else if (query->step == GROUP_PROBE && report.verdict != GROUP_UNBOUND &&
                s->level >= PAXOS_LEVEL_ACL_COPIES) {
         append_size(s, query->name, report.verdict, w);
+    } else if (query->step == GROUP_LOOK && s->level >= PAXOS_LEVEL_STEPS) {
+        append_recovery(s, w);
+    } else if (query->step == GROUP_CONFIRM && report.verdict == GROUP_DONE) {
+        gate_confirm(s);
     }
 }
 

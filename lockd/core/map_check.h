@@ -6,15 +6,9 @@
  * back, its own map still lists it.  So a member's master regularly reads the maps of all other
  * members, and logs GROUP_GIVE_UP when it finds a newer map without this cell.
  *
- * After a start or a long outage, the master also holds its clients back until all other cells
- * have answered and the steward has copied the root cell's ACLs, or for at most
- * SERVICE_MAP_READ_MS.  An ordinary fail-over doesn't wait.
- *
- * The maps are read as a client reads the file .group.  Every release answers such a read, and so
- * does a follower, or a master that is still waiting for maps itself.  A message between masters
- * would need an answer to a cell that the map no longer lists.  A replica answers this read only
- * from a state that is at most 2 s old, so a member's master confirms its mastership at least every
- * 500 ms, whatever heartbeat_ms is.
+ * The maps are read as a client reads the file .group.  Every release answers such a read from any
+ * client, and so does a follower, or a master that lacks standing.  The shell passes on only the
+ * answers of a cell that has the id in this cell's map.
  *
  * GROUP_GIVE_UP needs format level 10.  Below that level, each new master has to find the newer map
  * again.
@@ -24,21 +18,11 @@
 
 #include "lockd/core/core.h"
 
-/* Call after each event that may have changed the mastership. */
-void map_check_update(struct service *s, const struct paxos_status *status);
+/* Returns true if this replica has read a map that gives its cell up. */
+bool map_check_is_excluded(const struct service *s);
 
-/* Returns true if this replica is master, but must not serve clients or expire sessions yet. */
-bool map_check_holds_back(const struct service *s);
-
-/* Returns true if the request must be refused, because the master holds its clients back. */
-bool map_check_refuses(const struct service *s, const struct service_request *request);
-
-/* Call in each turn before paxos_ready().  If heartbeats are rare, asks for more confirmation
- * rounds, so that an idle cell doesn't look like one without a master. */
-void map_check_confirm(struct service *s);
-
-/* Call once in each turn.  Returns the value for `map_round` of struct service_output. */
-uint32_t map_check_tick(struct service *s);
+/* Call once in each turn.  Returns the value for `reads_maps` of struct service_output. */
+bool map_check_tick(struct service *s);
 uint64_t map_check_wake_ms(const struct service *s);
 
 void map_check_init(struct service *s);

@@ -49,14 +49,21 @@ bool is_unrestricted(const struct service *s, struct bytes principal)
            bytes_equal(principal, bytes_of(LEASE_ROOT, strlen(LEASE_ROOT)));
 }
 
-bool service_is_replica(const struct service *s, struct bytes principal)
+struct bytes replica_cell(struct bytes principal)
 {
     struct bytes rest = principal;
     const bool has_scheme =
         group_is_word(group_cut(&rest, '/'), "lockd:") && group_cut(&rest, '/').size == 0;
     const struct bytes cell = group_cut(&rest, '/');
-    return has_scheme && group_has_cell(s, cell) &&
-           group_is_word(group_cut(&rest, '/'), "replica") && rest.size > 0;
+    return has_scheme && group_is_word(group_cut(&rest, '/'), "replica") && rest.size > 0
+               ? cell
+               : bytes_of(NULL, 0);
+}
+
+bool service_is_replica(const struct service *s, struct bytes principal)
+{
+    const struct bytes cell = replica_cell(principal);
+    return cell.size > 0 && group_has_cell(s, cell);
 }
 
 bool service_lists_operator(const struct service *s, struct bytes principal)

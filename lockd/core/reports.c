@@ -7,9 +7,9 @@
 
 #include "lease/znode/znode.h"
 #include "lockd/core/cache/caches.h"
+#include "lockd/core/gate.h"
 #include "lockd/core/group_status.h"
 #include "lockd/core/locks.h"
-#include "lockd/core/map_check.h"
 #include "lockd/core/members.h"
 #include "lockd/core/orphan.h"
 #include "lockd/core/read_levels.h"
@@ -77,7 +77,7 @@ static void report_replication(const struct service *s, struct service_status *s
     r->level = paxos->members->level;
     r->members_number = paxos->members->number;
     r->has_age = levels_age(s, status->now_ms, &r->age_ms);
-    r->survives_known = paxos->serving;
+    r->survives_known = paxos->serving || r->group_waiting;
     r->survives = members_survives(s, status->now_ms, paxos);
     orphan_report(s, status->now_ms, r);
 }
@@ -96,8 +96,8 @@ void service_status(const struct service *s, uint64_t now_ms, struct service_sta
         .now_ms = now_ms,
     };
     paxos_status(s->paxos, now_ms, &ret_status->paxos);
-    ret_status->paxos.serving =
-        ret_status->paxos.serving && !s->awaits_lists && !map_check_holds_back(s);
+    ret_status->paxos.serving = ret_status->paxos.serving && !s->awaits_lists;
+    gate_report(s, ret_status);
     report_state(s, ret_status);
     report_replication(s, ret_status);
     group_status_report(s, now_ms, &ret_status->report);

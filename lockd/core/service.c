@@ -14,6 +14,7 @@
 #include "lockd/core/core.h"
 #include "lockd/core/credentials.h"
 #include "lockd/core/first_admin.h"
+#include "lockd/core/gate.h"
 #include "lockd/core/group.h"
 #include "lockd/core/locks.h"
 #include "lockd/core/map_check.h"
@@ -71,7 +72,7 @@ void service_update_mastership(struct service *s)
     const uint64_t epoch = status.serving ? status.epoch : 0;
     const uint64_t old_epoch = s->epoch;
     s->epoch = epoch;
-    map_check_update(s, &status);
+    gate_update(s);
     if (epoch == old_epoch) {
         return;
     }
@@ -254,7 +255,7 @@ void service_request(struct service *s, uint64_t now_ms, const struct service_re
 {
     service_set_time(s, now_ms);
     if ((s->awaits_lists && request->op != OP_CELL_STATUS) ||
-        (s->in_group && map_check_refuses(s, request))) {
+        (s->in_group && gate_refuses(s, request))) {
         reply_to(s, request, SERVICE_NOT_MASTER);
         return;
     }
@@ -485,6 +486,7 @@ static uint64_t wake_at(const struct service *s)
     at_ms = min_of(at_ms, levels_wake_ms(s));
     if (s->in_group) {
         at_ms = min_of(at_ms, min_of(twophase_wake_ms(s), map_check_wake_ms(s)));
+        at_ms = min_of(at_ms, gate_wake_ms(s));
     }
     if (SERVES_ZOOKEEPER(s)) {
         at_ms = min_of(at_ms, zookeeper_wake_ms(s));
@@ -510,7 +512,7 @@ static void propose(struct service *s, uint64_t wall_ms)
     sessions_add_away(s, late_ms(s));
     if (s->in_group) {
         twophase_tick(s);
-        map_check_confirm(s);
+        gate_tick(s);
     }
     if (SERVES_ZOOKEEPER(s)) {
         zookeeper_propose(s);
@@ -587,7 +589,7 @@ const struct service_output *service_turn(struct service *s, uint64_t now_ms, ui
     s->output.revoked = credentials_revoked(s, &s->output.revoked_count);
     if (s->in_group) {
         s->output.relays = twophase_relays(s, &s->output.relays_count);
-        s->output.map_round = map_check_tick(s);
+        s->output.reads_maps = map_check_tick(s);
         s->output.more = s->output.more || twophase_may_begin(s, ready);
     }
     if (SERVES_ZOOKEEPER(s)) {

@@ -339,6 +339,7 @@ struct service_status {
     uint64_t digest;
     bool open;               /* No node names an ACL, so every client may do everything. */
     bool awaits_lists;       /* The new cell serves no client before it has its first ACLs. */
+    uint64_t waiting_ms;     /* With `report.group_waiting`: how long this master has waited. */
     unsigned shortages;      /* Of this replica: bits of enum paxos_shortage. */
     unsigned cell_shortages; /* The shortages for which writes that need space are refused. */
     uint64_t now_ms;
@@ -592,28 +593,43 @@ enum {
     /* The interval between reads of another cell's map.  It also limits how long a read may take,
      * and how old that cell's state may be. */
     SERVICE_MAP_READ_MS = 2000,
-    /* A cell that had no working master for this long may have been given up.  It is well below
-     * the minute for which `lockctl group` waits before it gives a cell up. */
-    SERVICE_OUTAGE_MS = 20000,
+    /* How long a master without standing waits for what it can do without: the root cell's ACLs,
+     * or a confirmation if no other cell has ever given one. */
+    SERVICE_DOUBT_MS = 2000,
 };
 
-/* Takes the text of another cell's map, which was read for `map_round` of struct service_output.
- * Reads that fail needn't be reported. */
-void service_map_read(struct service *s, uint64_t now_ms, uint64_t cell, uint32_t round,
-                      struct bytes map);
+/* Whether a cell's state in its group lets it serve clients, on any port. */
+enum service_gate {
+    SERVICE_SERVING,
+    SERVICE_WAITING,  /* The cell lacks standing, and may have been given up. */
+    SERVICE_RESTORED, /* The cell was restored, and hasn't been readmitted. */
+    SERVICE_GIVEN_UP,
+};
+
+enum service_gate service_gate(const struct service *s, uint64_t now_ms);
+
+/* Takes the text of the map of the cell with the id `cell`, which was read for `reads_maps` of
+ * struct service_output.  Reads that fail needn't be reported. */
+void service_map_read(struct service *s, uint64_t now_ms, uint64_t cell, struct bytes map);
 
 /* Returns true if the principal is lockd://CELL/replica/ID, as in a replica's certificate, and CELL
  * belongs to this cell's group.  Such a principal may send orders and two-phase commit messages. */
 bool service_is_replica(const struct service *s, struct bytes principal);
 
-/* The client number of the steward (lockd/steward/), whose requests are never held back. */
+/* The client number of the steward (lockd/steward/). */
 #define SERVICE_STEWARD UINT64_MAX
 
 /* Returns the epoch of this replica's mastership if its steward should work, and otherwise 0. */
 uint64_t service_steward_epoch(const struct service *s);
 
-/* Reports whether the steward is comparing the cell's ACLs with the root cell's.  After a start or
- * an outage, the master holds its clients back for that, at most for SERVICE_MAP_READ_MS. */
+bool service_has_standing(const struct service *s, uint64_t now_ms);
+
+/* The steward calls the first whenever another cell answers that this one is a member.  It calls
+ * the second if the answers to questions since `asked_ms` suffice for standing. */
+void service_heard_yes(struct service *s, uint64_t now_ms);
+void service_confirmed(struct service *s, uint64_t now_ms, uint64_t asked_ms);
+
+/* Reports whether the steward is comparing the cell's ACLs with the root cell's. */
 void service_set_acls_in_doubt(struct service *s, uint64_t now_ms, bool in_doubt);
 
 /* ------------------------------------------------------------- credentials */
@@ -787,8 +803,7 @@ struct service_output {
     const char *group;       /* As in a reply. */
     const struct service_relay *relays; /* Send these before the replies. */
     uint32_t relays_count;
-    /* If not 0: read the map of each other cell of the group, for service_map_read(). */
-    uint32_t map_round;
+    bool reads_maps; /* Read the map of each other cell of the group, for service_map_read(). */
     const struct zookeeper_output *zookeeper; /* NULL unless the service has such clients. */
     uint64_t wake_at_ms; /* Call service_turn() no later than this. */
     bool more;           /* Work is left over: call service_turn() again at once. */

@@ -30,8 +30,8 @@
 #include "lockd/core/commands.h"
 #include "lockd/core/core.h"
 #include "lockd/core/exceeded.h"
+#include "lockd/core/gate.h"
 #include "lockd/core/group.h"
-#include "lockd/core/map_check.h"
 #include "lockd/core/reads.h"
 #include "lockd/core/stretch.h"
 #include "lockd/core/waiting.h"
@@ -557,7 +557,7 @@ void sessions_ask_keeper(struct service *s)
 {
     struct due_commands *due = &s->sessions->due;
     due->blocked = false;
-    if (s->epoch == 0 || s->closing || s->now_ms < due->again_ms || map_check_holds_back(s)) {
+    if (s->epoch == 0 || s->closing || s->now_ms < due->again_ms || gate_is_waiting(s)) {
         return;
     }
     if (judged_ms(s) < due_at_ms(s)) {
@@ -632,7 +632,7 @@ uint64_t sessions_wake_ms(const struct service *s)
 {
     const struct due_commands *due = &s->sessions->due;
     const bool asks_keeper =
-        s->epoch != 0 && !s->closing && !due->blocked && !map_check_holds_back(s);
+        s->epoch != 0 && !s->closing && !due->blocked && !gate_is_waiting(s);
     const uint64_t due_ms = asks_keeper ? due_at_ms(s) : UINT64_MAX;
     const uint64_t unheard_ms = s->now_ms - judged_ms(s);
     const uint64_t at_ms = due_ms < UINT64_MAX - unheard_ms ? due_ms + unheard_ms : UINT64_MAX;

@@ -13,6 +13,7 @@
 #include "lockd/core/core.h"
 #include "lockd/core/credentials.h"
 #include "lockd/core/first_admin.h"
+#include "lockd/core/gate.h"
 #include "lockd/core/group.h"
 #include "lockd/core/locks.h"
 #include "lockd/core/map_check.h"
@@ -43,7 +44,7 @@ static void (*const inits[])(struct service *s) = {
     stretch_init,  sessions_init, waiting_init, members_init,   snapshots_init,
     tables_init,   watchers_init, caches_init,  ownership_init, credentials_init,
     overview_init, group_init,    orders_init,  twophase_init,  backlog_init,
-    map_check_init, pace_init, budgets_init, orphan_init,
+    map_check_init, gate_init, pace_init, budgets_init, orphan_init,
 };
 
 struct service *service_new(const struct service_config *config,
@@ -93,6 +94,7 @@ void service_free(struct service *s)
     twophase_free(s);
     txn_free(s);
     map_check_free(s);
+    gate_free(s);
     orders_free(s);
     group_destroy(s);
     overview_free(s);

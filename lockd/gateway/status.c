@@ -136,7 +136,7 @@ void gateway_put_status(struct gateway *g, const struct service_status *status,
         r->revocation_lists_count =
             g->config.revocation_lists(g->config.context, g->revocation_lists);
     }
-    if (r->serving && g->config.group_links != NULL) {
+    if (wire_is_master(r) && g->config.group_links != NULL) {
         r->group_links = g->group_links;
         r->group_links_count = g->config.group_links(g->config.context, g->group_links);
     }
@@ -170,6 +170,7 @@ void gateway_hide_status(struct wire_reply *reply)
         .cell_id = all.cell_id,
         .group = all.group,
         .group_epoch = all.group_epoch,
+        .group_waiting = all.group_waiting,
         .replica = all.replica,
         .role = all.role,
         .serving = all.serving,

@@ -127,8 +127,9 @@ void loop_send_relays(struct loop *l, const struct service_output *out)
 
 /* ---------------------------------------------------------------------- maps */
 
-static void on_map_read(void *context, uint64_t cell, uint32_t round, struct bytes map)
+static void on_map_read(void *context, uint64_t cell, uint32_t tag, struct bytes map)
 {
+    (void)tag;
     const struct loop *l = context;
     if (map.size == 0) {
         return;
@@ -138,45 +139,10 @@ static void on_map_read(void *context, uint64_t cell, uint32_t round, struct byt
                     trace_text("reason", "the group has removed this cell as lost, so it serves "
                                          "no name any more; see `lockctl health`"));
     }
-    service_map_read(l->service, clock_boottime_ms(), cell, round, map);
+    service_map_read(l->service, clock_boottime_ms(), cell, map);
 }
 
-static void on_old_map_read(void *context, uint64_t cell, uint32_t round, struct bytes map)
-{
-    const struct loop *l = context;
-    if (lease_group_is_given_up_by(service_state(l->service), map)) {
-        on_map_read(context, cell, round, map);
-    }
-}
-
-static bool reads_recent_map(const struct loop *l, uint64_t cell)
-{
-    struct route_link link;
-    for (uint32_t i = 0; routes_link(l->map_routes, i, &link); i++) {
-        if (link.id == cell) {
-            return link.state != ROUTE_SILENT;
-        }
-    }
-    return false;
-}
-
-/* A cell without a master has no recent map.  An old one can't show that this cell is still a
- * member, but can prove that it was given up. */
-static void read_old_map(struct loop *l, const struct group_cell *cell, uint32_t round)
-{
-    const struct routes_handler handler = {.map = map_of_master,
-                                           .access = loop_route_access,
-                                           .answered = on_old_map_read,
-                                           .context = l};
-    l->old_map_routes = l->old_map_routes != NULL ? l->old_map_routes : routes_new(l->ev, &handler);
-    if (l->old_map_routes != NULL) {
-        routes_ask(l->old_map_routes, cell,
-                   &(struct route_question){.tag = round, .method = OP_NODE_GET});
-        routes_flush(l->old_map_routes);
-    }
-}
-
-void loop_read_maps(struct loop *l, uint32_t round)
+void loop_read_maps(struct loop *l)
 {
     const struct routes_handler handler = {.map = map_of_master,
                                            .access = loop_route_access,
@@ -184,8 +150,7 @@ void loop_read_maps(struct loop *l, uint32_t round)
                                            .failed_event = "map_check.failed",
                                            .works_event = "map_check.works",
                                            .context = l};
-    const struct route_question read = {
-        .tag = round, .method = OP_NODE_GET, .max_age_ms = SERVICE_MAP_READ_MS};
+    const struct route_question read = {.method = OP_NODE_GET, .max_age_ms = SERVICE_MAP_READ_MS};
     const struct group_map *map = lease_group_map(service_state(l->service));
     l->map_routes = l->map_routes != NULL ? l->map_routes : routes_new(l->ev, &handler);
     if (l->map_routes == NULL) {
@@ -193,13 +158,61 @@ void loop_read_maps(struct loop *l, uint32_t round)
     }
     for (uint32_t i = 0; i < map->cells_count; i++) {
         if (!group_is_word(map->cells[i].name, l->config->cell)) {
-            if (!reads_recent_map(l, map->cells[i].id)) {
-                read_old_map(l, &map->cells[i], round);
-            }
             routes_ask(l->map_routes, &map->cells[i], &read);
         }
     }
     routes_flush(l->map_routes);
+}
+
+/* ------------------------------------------------------------------- waiting */
+
+void loop_log_waiting(struct loop *l, uint64_t now_ms)
+{
+    const bool is_waiting = service_gate(l->service, now_ms) == SERVICE_WAITING;
+    struct service_status status;
+    if (is_waiting == l->logged_waiting) {
+        return;
+    }
+    service_status(l->service, now_ms, &status);
+    if (status.waiting_ms > SERVICE_DOUBT_MS + STEWARD_DOUBT_TICK_MS) {
+        trace_event(TRACE_WARN, "group.waiting",
+                    trace_text("reason", "the cell was down, and serves no client until another "
+                                         "cell confirms that it is still a member"),
+                    trace_text("advice", "start the other cells; if nobody has removed or replaced "
+                                         "this cell: lockctl group confirm"));
+        l->logged_waiting = true;
+    } else if (!is_waiting) {
+        trace_event(TRACE_INFO, "group.wait_ended", trace_text("cell", l->config->cell));
+        l->logged_waiting = false;
+    }
+}
+
+const char *loop_line_warning(const struct loop *l)
+{
+    const struct lease_state *state = service_state(l->service);
+    return lease_group_map(state) != NULL &&
+                   group_is_over_line(lease_position(state).revision, clock_wall_ms())
+               ? "the group's fencing tokens are ahead of the clock, so a restore of the group "
+                 "would lower them; check the clocks, or else note the revision in `lockctl "
+                 "status`, and add 2^41 to it for --above of the next recovery"
+               : NULL;
+}
+
+static bool map_lists_own_port(const struct loop *l)
+{
+    const struct bytes name = bytes_of(l->config->cell, strlen(l->config->cell));
+    const struct group_cell *own =
+        group_cell_by_name(lease_group_map(service_state(l->service)), name);
+    return own != NULL && has_endpoint(own->endpoints, l->addresses[loop_port_in_map(l)].address,
+                                       /* exact= */ true);
+}
+
+/* Cells that wait for each other couldn't ask through balancers that had dropped them all.  The
+ * same goes for the command that readmits a restored cell. */
+bool loop_is_out_of_group(const struct loop *l, uint64_t now_ms)
+{
+    const enum service_gate gate = service_gate(l->service, now_ms);
+    return gate == SERVICE_GIVEN_UP || (gate == SERVICE_WAITING && map_lists_own_port(l));
 }
 
 /* ----------------------------------------------------------------- receiving */
@@ -223,7 +236,18 @@ static bool reads_map(const struct loop *l, const struct wire_request *request)
            lease_group_map(service_state(l->service)) != NULL;
 }
 
-/* A replica of any cell may read the map, because a lost cell must be able to learn of its removal.
+static bool may_order(const struct loop *l, const char *name, const struct wire_request *request)
+{
+    struct group_order order;
+    const bool decoded =
+        group_order_decode(bytes_of(request->content.data, request->content.size), &order);
+    return (decoded && group_is_question(&order)) ||
+           (service_is_replica(l->service, bytes_of(name, strlen(name))) &&
+            !(decoded && order.step == GROUP_CONFIRM));
+}
+
+/* A replica of any cell may read the map and ask the question, because a lost cell must be able to
+ * learn of its removal.  Only an operator may confirm a cell.
  * The service gets the request from root, because a replica's name may be too long for a principal.
  * Reads and queries arrive every second, so only orders are audited. */
 bool loop_take_from_replica(struct loop *l, uint64_t now_ms, uint64_t client, uint64_t tag,
@@ -231,8 +255,7 @@ bool loop_take_from_replica(struct loop *l, uint64_t now_ms, uint64_t client, ui
 {
     const bool is_order = request->method == OP_GROUP_ORDER || request->method == OP_GROUP_QUERY;
     const char *name = is_order || reads_map(l, request) ? replica_name(l, client) : NULL;
-    if (name == NULL ||
-        (is_order && !service_is_replica(l->service, bytes_of(name, strlen(name))))) {
+    if (name == NULL || (is_order && !may_order(l, name, request))) {
         return false;
     }
     if (request->method == OP_GROUP_ORDER) {

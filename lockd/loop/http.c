@@ -21,8 +21,9 @@ enum { CONTACT_MS = 5000 }; /* Several elections. */
 /* Is this replica the master, or has it heard from the master lately? */
 static bool is_in_contact(const struct service_status *status)
 {
-    return status->paxos.serving || (status->paxos.master != 0 && status->report.has_age &&
-                                     status->report.age_ms < CONTACT_MS);
+    return wire_is_master(&status->report) ||
+           (status->paxos.master != 0 && status->report.has_age &&
+            status->report.age_ms < CONTACT_MS);
 }
 
 /* ------------------------------------------------------------------- probes */
@@ -76,6 +77,8 @@ static void answer_ready(const struct loop *l, bool verbose, struct http_answer 
         {"master", is_in_contact(&status),
          "this replica has no contact with a master, so it can't serve; `lockctl health` says "
          "why"},
+        {"group", !loop_is_out_of_group(l, status.now_ms),
+         "the cell waits for its group, or was given up; `lockctl health` says which"},
         {"vote", !status.paxos.learner || status.paxos.read_replica,
          "this replica has no vote yet"},
         {"running", !l->stopping, "this replica is stopping"},
@@ -88,7 +91,8 @@ static void answer_master(const struct loop *l, bool verbose, struct http_answer
     struct service_status status;
     service_status(l->service, clock_boottime_ms(), &status);
     const struct probe_check checks[] = {
-        {"serving", status.paxos.serving, "this replica doesn't serve as the master"},
+        {"serving", wire_is_master(&status.report) && !loop_is_out_of_group(l, status.now_ms),
+         "this replica doesn't serve as the master"},
         {"running", !l->stopping, "this replica is stopping"},
     };
     answer_checks(checks, sizeof checks / sizeof checks[0], verbose, answer);

@@ -103,8 +103,8 @@ struct loop {
     struct listener *peer_listener;
     struct loop_files *files;
     struct routes *routes;                  /* NULL: it has sent nothing to another cell. */
+    bool logged_waiting;                    /* See loop_log_waiting(). */
     struct routes *map_routes;              /* NULL: it has read no other cell's map. */
-    struct routes *old_map_routes;          /* The same for maps of any age; see cells.c. */
     struct steward *steward;                /* NULL: the cell is in no group. */
     struct routes *steward_routes;          /* NULL: the steward calls no other cell. */
     struct warning_list *warnings;          /* Of tls.c. */
@@ -282,8 +282,18 @@ void loop_run_steward(struct loop *l, uint64_t now_ms, uint64_t wall_ms);
 /* Sends `out->relays`, of which there must be some. */
 void loop_send_relays(struct loop *l, const struct service_output *out);
 
-/* Starts the reads that `map_round` of struct service_output asks for. */
-void loop_read_maps(struct loop *l, uint32_t round);
+/* Starts the reads that `reads_maps` of struct service_output asks for. */
+void loop_read_maps(struct loop *l);
+
+/* Call in each turn.  Logs when this master has waited for its group for a while, and when it
+ * serves again. */
+void loop_log_waiting(struct loop *l, uint64_t now_ms);
+
+/* Returns a warning if the cell's counters are over its group's line, and otherwise NULL. */
+const char *loop_line_warning(const struct loop *l);
+
+/* Returns true if a load balancer should send this replica no connections because of its group. */
+bool loop_is_out_of_group(const struct loop *l, uint64_t now_ms);
 
 /* Describes this master's link number `at` to another cell of its group; see routes_link(). */
 bool loop_group_link(const struct loop *l, uint32_t at, struct route_link *ret_link);

@@ -17,9 +17,10 @@ uint32_t loop_list_group_links(const struct loop *l, struct wire_group_link *ret
     for (struct route_link link; count < GROUP_CELLS_MAX && loop_group_link(l, count, &link);) {
         ret_links[count++] = (struct wire_group_link){
             .cell = text_of(link.cell),
-            .state = text_of(link.state == ROUTE_WORKS    ? "up"
-                             : link.state == ROUTE_SILENT ? "silent"
-                                                          : "refused"),
+            .state = text_of(link.state == ROUTE_WORKS      ? "up"
+                             : link.state == ROUTE_SILENT   ? "silent"
+                             : link.state == ROUTE_STRANGER ? "stranger"
+                                                            : "refused"),
             .reason = text_of(link.state == ROUTE_WORKS ? "" : link.why)};
     }
     return count;

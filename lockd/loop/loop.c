@@ -245,12 +245,12 @@ static bool run_round(struct loop *l, uint64_t *ret_wake_at_ms)
 
 /* Prints the only line on standard output, for the program that started this one.  A replica
  * with peers is ready as soon as it listens, no matter which of them leads.  A replica without
- * peers is its own master, and ready when it serves. */
+ * peers is its own master, and ready when it serves, or has to wait for its group. */
 static void announce(struct loop *l)
 {
     struct service_status status;
     service_status(l->service, l->polled_ms, &status);
-    if (l->single && !status.paxos.serving) {
+    if (l->single && !status.paxos.serving && !l->logged_waiting) {
         return;
     }
     l->announced = true;
@@ -341,6 +341,7 @@ static void on_prepare(struct ev_loop *ev, ev_prepare *prepare, int events)
     clients_flush(l->clients);
     audit_flush(l->audit);
     loop_check_memory(l, clock_boottime_ms());
+    loop_log_waiting(l, l->now_us / 1000);
     if (!l->announced && !l->stopping) { /* When stopping, the ports are closed. */
         announce(l);
     }
@@ -652,7 +653,6 @@ static bool close_loop(struct loop *l)
     peers_free(l->peers);
     routes_free(l->routes);
     routes_free(l->map_routes);
-    routes_free(l->old_map_routes);
     routes_free(l->steward_routes);
     steward_destroy(l->steward);
     gateway_free(l->gateway);

@@ -24,6 +24,8 @@ static void describe_role(const struct loop *l, char *text, size_t size)
         snprintf(text, size, "master, epoch %llu", (unsigned long long)paxos->epoch);
     } else if (status.report.orphaned.size > 0) {
         snprintf(text, size, "orphaned; see lockctl health");
+    } else if (status.report.group_waiting) {
+        snprintf(text, size, "master, waiting for its group; see lockctl health");
     } else if (paxos->master == l->config->replica) {
         snprintf(text, size, "becoming master");
     } else if (paxos->master != 0) {

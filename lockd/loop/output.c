@@ -106,8 +106,8 @@ void loop_act(struct loop *l, uint64_t now_ms, const struct service_output *out)
     if (out->relays_count > 0) {
         loop_send_relays(l, out);
     }
-    if (out->map_round != 0) {
-        loop_read_maps(l, out->map_round);
+    if (out->reads_maps) {
+        loop_read_maps(l);
     }
     for (uint32_t i = 0; i < out->reads_count; i++) {
         writer_read_log(l->writer, &out->reads[i]);

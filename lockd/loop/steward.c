@@ -28,10 +28,8 @@ static void send_call(void *context, const struct steward_call *call)
                                            .failed_event = "steward.link_failed",
                                            .works_event = "steward.link_works",
                                            .context = l};
-    const struct route_question question = {.tag = call->number,
-                                            .method = call->method,
-                                            .order = call->order,
-                                            .max_age_ms = SERVICE_MAP_READ_MS};
+    const struct route_question question = {
+        .tag = call->number, .method = call->method, .order = call->order};
     l->steward_routes = l->steward_routes != NULL ? l->steward_routes : routes_new(l->ev, &handler);
     if (l->steward_routes != NULL) {
         routes_ask(l->steward_routes, &call->to, &question);

@@ -127,6 +127,10 @@ static void update_warnings(struct loop *l)
 const char *loop_warning(const struct loop *l, uint32_t at)
 {
     const uint32_t count = l->warnings != NULL ? l->warnings->count : 0;
+    const char *line = loop_line_warning(l);
+    if (line != NULL && at-- == 0) {
+        return line;
+    }
     if (at < count) {
         return l->warnings->text[at];
     }

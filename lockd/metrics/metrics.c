@@ -176,6 +176,8 @@ static void put_group(struct scrape *s)
           "1 while the group's map is being changed, and no top-level name can be created.");
     gauge(s, "lockd_group_restored", r->group_restored,
           "1 while a restored cell serves no name, because its group has not added it again.");
+    gauge(s, "lockd_group_waiting", r->group_waiting,
+          "1 at a master that serves no client until another cell or an operator confirms it.");
     gauge(s, "lockd_group_given_up", r->group_given_up,
           "1 if the group has removed this cell as lost, so that it only redirects clients.");
     gauge(s, "lockd_group_move_oldest_seconds", (double)r->group_move_ms / 1000,

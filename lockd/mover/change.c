@@ -43,7 +43,7 @@ void mover_reject(struct mover *m, const struct peer *peer, const char *format, 
 
 /* ---------------------------------------------------------- copies of names */
 
-static bool is_in_change(const struct mover *m, uint64_t cell)
+bool mover_is_in_change(const struct mover *m, uint64_t cell)
 {
     for (uint32_t i = 0; i < m->change.count; i++) {
         if (m->change.peers[i]->cell.id == cell) {
@@ -61,7 +61,8 @@ static bool is_orphan(const struct mover *m, const struct peer *peer,
                       const struct group_migration *migration)
 {
     return migration->phase == GROUP_COMMITTED &&
-           (!is_in_change(m, migration->peer) || peer->cell.report.membership == GROUP_RESTORED);
+           (!mover_is_in_change(m, migration->peer) ||
+            peer->cell.report.membership == GROUP_RESTORED);
 }
 
 /* Returns the id of a member cell that has failed permanently ("lost") and so takes no part in this
@@ -73,7 +74,7 @@ static uint64_t choose_lost_cell(const struct mover *m)
     uint32_t count = 0;
     for (uint32_t i = 0; i < m->in_force.map.cells_count; i++) {
         const uint64_t id = m->in_force.map.cells[i].id;
-        if (!is_in_change(m, id)) {
+        if (!mover_is_in_change(m, id)) {
             lost[count++] = id;
         }
     }
@@ -200,29 +201,6 @@ static void keep(struct mover *m, const struct peer *peer)
     mover_retry(m, "names keep arriving in the cell %.*s", SHOWN(peer->cell.name));
 }
 
-/* Returns a number that no cell's revisions or instance numbers have exceeded.  Every cell raises
- * its counters above it when it switches to the new map.
- *
- * A lost cell can't be asked for its counters, so they are estimated in two ways.
- * `goal.revision_floor`, which comes from the wall clock, is usually high enough.  But the group's
- * counters can overtake the clock, as when many names migrate soon after a restore.  In that case
- * the lost cell started from the same value as the other cells and its own backup, and is at most
- * LOST_LEAD_MAX ahead of them. */
-static uint64_t choose_floor(const struct mover *m)
-{
-    bool lost = m->goal.lost;
-    for (const struct peer *peer = m->peers; peer < m->peers + m->peers_count; peer++) {
-        lost = lost || peer->lost;
-    }
-    uint64_t floor = m->goal.lost || m->remembered.leases_end_ms != 0 ? m->goal.revision_floor : 0;
-    for (uint32_t i = 0; i < m->change.count; i++) {
-        const uint64_t highest =
-            m->change.peers[i]->cell.report.highest + (lost ? LOST_LEAD_MAX : 0);
-        floor = highest > floor ? highest : floor;
-    }
-    return floor;
-}
-
 /* Decides which cell keeps each top-level name, and then starts telling the cells.  After a restore
  * or an interrupted migration, several cells may have a copy of the same directory.  `m->names`
  * lists each name's preferred copy first, and that copy's cell becomes the `owner` of all of
@@ -258,7 +236,7 @@ static void on_copies(struct mover *m)
         }
     }
     mover_note_deletions(m);
-    m->change.floor = choose_floor(m);
+    m->change.floor = mover_counter_floor(m);
     m->change.next = 0;
     m->change.next_copy = 0;
     assign_next(m);
@@ -300,7 +278,7 @@ static void on_all_sealed(struct mover *m)
 {
     const struct group_map *old = &m->in_force.map;
     if (old->cells_count > 0 && old->cells[0].id != m->change.target.map.cells[0].id &&
-        is_in_change(m, old->cells[0].id)) {
+        mover_is_in_change(m, old->cells[0].id)) {
         mover_send(m, mover_peer(m, old->cells[0].id), (struct group_order){.step = GROUP_LOOK},
                    on_old_root_seen);
     } else {
@@ -322,6 +300,8 @@ static void seal_next(struct mover *m)
         .seal.nonce = group_nonce(m->random, gives_up(m)),
         .seal.orphans = orphans_of(m, peer),
         .seal.lost_cell = choose_lost_cell(m),
+        .seal.mark = peer->mark,
+        .seal.known_sealed_epoch = peer->mark != 0 ? peer->surveyed_sealed_epoch : 0,
     };
     mover_send(m, peer, seal, on_sealed);
 }

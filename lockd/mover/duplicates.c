@@ -50,13 +50,18 @@ static bool has_lost_its_place(const struct mover *m, const struct peer *peer)
     return peer->cell.report.membership == GROUP_RESTORED && !peer->member;
 }
 
-/* The instance numbers skip ahead from the survivors' counters, which the lost cell may have
- * passed.  So the gap can be less than LOST_LEAD_MAX. */
+/* A recovery raises the instance numbers to the line, which has risen for a minute since the lost
+ * cell stopped.  Release 0.4.0 added LOST_LEAD_MAX to the survivors' counters instead.  Half of
+ * each allows for a clock that is wrong, and for a lost cell that was ahead. */
 static bool are_parted_by_loss(const struct mover *m, const struct copy *a, const struct copy *b)
 {
     const uint64_t first = min_of(a->instance, b->instance);
+    const uint64_t last = max_of(a->instance, b->instance);
+    const uint64_t gap = last >= group_line(/* wall_ms= */ 0)
+                             ? (uint64_t)MOVER_LOST_MS / 1000 * GROUP_LINE_PER_SECOND
+                             : LOST_LEAD_MAX;
     return has_lost_its_place(m, a->at) || has_lost_its_place(m, b->at) ||
-           (first != 0 && max_of(a->instance, b->instance) - first >= LOST_LEAD_MAX / 2);
+           (first != 0 && last - first >= gap / 2);
 }
 
 static bool are_unordered(const struct copy *a, const struct copy *b)

@@ -9,7 +9,7 @@
  *     survey.c       reads the reports and maps of all cells
  *     settle.c       completes or cancels the migrations that it finds in progress
  *     decide.c       compares the group with the goal (target.c), and chooses between
- *       change.c       a map change, after the checks in prepare.c and duplicates.c, and
+ *       change.c       a map change, after the checks in prepare.c, lost.c and duplicates.c, and
  *       window.c       a batch of migrations, each done by migrate.c
  *     finish.c       the rules of the goal MOVER_FINISH
  *
@@ -29,10 +29,8 @@ enum {
     MOVER_TEXT_MAX = 1024,
 };
 
-/* An upper bound on how far the revision counter of a permanently failed ("lost") cell can be ahead
- * of the other cells' counters.  It equals months of writes at full speed.  When a cell is lost,
- * the other cells skip ahead by this much.  The range of revisions allows a few thousand such
- * jumps. */
+/* If counters are over the line, a lost cell is assumed to be at most this far ahead of the other
+ * cells.  It equals months of writes at full speed. */
 #define LOST_LEAD_MAX (UINT64_C(1) << 40)
 
 #define MOVER_PRINTF(at) __attribute__((format(printf, at, (at) + 1)))
@@ -65,6 +63,10 @@ struct peer {
     uint8_t adopt;
     /* During a map change: where the operator's command names the cell, counted from 0. */
     uint32_t position;
+    bool has_recovery; /* The cell has reported `recovery`, so it can mark cells. */
+    struct group_recovery recovery;
+    uint64_t surveyed_sealed_epoch; /* From the report after which the cell's maps were read. */
+    uint64_t mark; /* The number of the mark that this mover's SEAL quotes; 0: none. */
     /* The ids in the cell's own map.  In a restored cell, that is the map of its backup. */
     uint64_t map_ids[GROUP_CELLS_MAX];
     uint32_t map_ids_count;
@@ -134,6 +136,7 @@ struct mover {
     /* The current time that the caller passed in, plus 1.  The offset lets 0 mean "never" in the
      * timestamps below. */
     uint64_t now_ms;
+    uint64_t start_ms; /* `now_ms` when the Unix time was `goal.wall_ms`. */
     uint64_t random;
 
     /* The caller's next action, and the state of the request in flight.  mover.c manages these
@@ -164,6 +167,7 @@ struct mover {
     struct peer peers[MOVER_PEERS_MAX];
     uint32_t peers_count;
     struct held_map in_force, sealed;
+    uint64_t sealed_known_epoch; /* `seal_known_epoch` of the cell that has `sealed`. */
     uint64_t highest_epoch;
     struct copy_list names;
 
@@ -195,6 +199,12 @@ struct mover {
         /* The time by which all leases granted by lost cells will have expired; 0 until the mover
          * starts to wait for them. */
         uint64_t leases_end_ms;
+        /* When that wait began: a hash of the lost cells' ids, the epoch in force, the marks. */
+        uint64_t lost, epoch;
+        struct seen_mark {
+            uint64_t cell, number;
+        } marks[MOVER_PEERS_MAX];
+        uint32_t marks_count;
         bool has_checked_copies; /* The mover has looked for duplicates in restored cells. */
         unsigned misses; /* How many searches have failed to find `goal.name`. */
         unsigned copies; /* How many times in a row the ACLs were copied to the cell `copied_to`. */
@@ -225,6 +235,7 @@ struct mover {
         size_t next_copy;
         enum open_turn open_turn;
         uint64_t floor;
+        uint8_t lost[GROUP_MARKED_MAX * sizeof(uint64_t)]; /* The data of GROUP_MARK. */
         mover_step *on_copies;
         uint8_t assignments[GROUP_PIECE_MAX / 8]; /* A cell executes them in one turn. */
     } change;
@@ -353,6 +364,25 @@ bool mover_has_change_to_finish(const struct mover *m);
 /* Turns `map`, a copy of the newest map, into the target of MOVER_FINISH. */
 void mover_apply_finish(struct mover *m, struct group_map *map);
 
+/* ------------------------------------------------------------------ lost.c */
+
+/* Returns true if the target map gives up or replaces a cell. */
+bool mover_recovers(const struct mover *m);
+
+/* Returns false if the target map gives up no cell, or if the leases of those cells have expired.
+ * Otherwise takes the next step toward that, and the caller must return at once. */
+bool mover_await_lost_leases(struct mover *m);
+
+/* Returns the epoch for the target map. */
+uint64_t mover_next_epoch(const struct mover *m);
+
+/* Returns the number above which all cells must raise their counters when they open the map. */
+uint64_t mover_counter_floor(const struct mover *m);
+
+/* Returns false if a cell may raise its counters to `counter` now.  Otherwise waits for the clock
+ * and starts over, and the caller must return at once. */
+bool mover_await_line(struct mover *m, uint64_t counter);
+
 /* ------------------------------------------------------------ duplicates.c */
 
 /* Returns true if the map change takes in a cell that was restored from a backup. */
@@ -382,6 +412,9 @@ bool mover_target_in_force(const struct mover *m);
 /* Removes the cell from the map.  If that leaves only cells of weight 0, gives the first one weight
  * 1, so that the map stays valid. */
 void map_drop_cell(struct group_map *map, const struct group_cell *cell);
+
+/* Returns true if the cell is one of `change.peers`. */
+bool mover_is_in_change(const struct mover *m, uint64_t cell);
 
 /* Returns true if the cell is joining the group from outside.  Any top-level names in such a cell
  * don't belong to the group yet. */

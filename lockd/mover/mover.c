@@ -51,6 +51,7 @@ const struct mover_action *mover_next(struct mover *m, uint64_t now_ms, uint64_t
 {
     assert(!m->awaited);
     m->now_ms = now_ms + 1;
+    m->start_ms = m->start_ms != 0 ? m->start_ms : m->now_ms;
     m->random = random;
     if (!m->has_action && m->action.kind == MOVER_SEND && m->asked != NULL) {
         handle_answer(m);
@@ -154,8 +155,11 @@ static void handle_no_answer(struct mover *m)
     } else {
         mover_end(m, MOVER_UNREACHABLE,
                   "the cell %.*s doesn't answer at %.*s; repeat the command when it is back, "
-                  "or see: lockctl group show",
-                  SHOWN(cell->name), SHOWN(cell->endpoints));
+                  "or see: lockctl group show%s",
+                  SHOWN(cell->name), SHOWN(cell->endpoints),
+                  mover_recovers(m) ? "; if it is lost too, name all lost cells in one command: "
+                                      "lockctl group add RESTORED... --give-up CELL"
+                                    : "");
     }
 }
 
@@ -184,6 +188,10 @@ static void remember_report(struct peer *peer, const struct group_report *report
 {
     struct group_report *kept = &peer->cell.report;
     const uint64_t acls = is_look ? report->acls_digest : kept->acls_digest;
+    if (is_look) {
+        peer->has_recovery = group_recovery_decode(report->recovery, &peer->recovery);
+        peer->cell.is_waiting = peer->has_recovery && peer->recovery.is_waiting;
+    }
     *kept = *report;
     kept->acls_digest = acls;
     kept->data = bytes_of(NULL, 0);

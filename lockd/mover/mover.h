@@ -23,6 +23,7 @@
 #define LOCKD_MOVER_MOVER_H
 
 #include "lease/api/group_order.h"
+#include "lease/api/group_recovery.h"
 
 enum {
     MOVER_TIMEOUT_MS_DEFAULT = 30000,
@@ -30,13 +31,6 @@ enum {
     /* How long a client's lease can remain valid, at most, after its cell has stopped. */
     MOVER_LOST_MS = 60000,
 };
-
-/* Returns a value for `revision_floor` of struct mover_goal.  A restored cell starts its revisions
- * at the Unix time in seconds times 2^21, and no cell issues that many revisions a second. */
-static inline uint64_t mover_revision_floor(uint64_t wall_ms)
-{
-    return (wall_ms / 1000 + 1) << 21;
-}
 
 /* Expands a struct bytes to the two printf arguments that "%.*s" takes. */
 #define SHOWN(bytes) (int)(bytes).size, (bytes).size == 0 ? "" : (const char *)(bytes).data
@@ -105,8 +99,9 @@ struct mover_goal {
     bool discards_duplicates;
 
     bool lost; /* MOVER_REMOVE: the cell has stopped permanently, and its data is abandoned. */
-    /* A number above every revision and instance number that a lost cell has issued. */
-    uint64_t revision_floor;
+    uint64_t wall_ms; /* The Unix time at the first mover_next(). */
+    /* A change that gives up cells raises all counters above this number too. */
+    uint64_t above;
     /* How long to wait for a lost cell's leases to expire.  Default: MOVER_LOST_MS. */
     uint32_t lost_ms;
 
@@ -212,6 +207,7 @@ struct mover_cell {
     struct group_report report;
     /* How many of this cell's top-level names the map assigns to another cell. */
     uint64_t misplaced;
+    bool is_waiting; /* The cell serves no client, because it lacks standing. */
     bool has_name; /* This cell stores the top-level name `goal.name`. */
 };
 

@@ -64,7 +64,7 @@ static void name_first_peer(struct mover *m)
     }
 }
 
-/* The next three checks return true if they have made the mover wait or fail; the calling step must
+/* The next two checks return true if they have made the mover wait or fail; the calling step must
  * then return. */
 
 static bool handle_absent_cell(struct mover *m)
@@ -107,43 +107,6 @@ static bool wait_for_closed_locks(struct mover *m)
     return false;
 }
 
-static void count_down(struct mover *m)
-{
-    if (m->now_ms >= m->remembered.leases_end_ms) {
-        mover_survey(m);
-        return;
-    }
-    const uint64_t left_ms = m->remembered.leases_end_ms - m->now_ms;
-    mover_note(m, "waiting %" PRIu64 " s until no client holds a lock of the lost cell",
-               (left_ms + 999) / 1000);
-    mover_wait(m, left_ms < WAIT_NOTE_MS ? left_ms : WAIT_NOTE_MS, count_down);
-}
-
-/* Starts waiting until the leases of permanently failed cells have expired, and returns true.
- * Returns false if no wait is needed, or if the wait is already over.  A cell that was restored
- * from a backup grants no locks until the old cell's leases have expired, so replacing a member
- * with such a cell normally needs no wait.  The exception is a backup from before the cell joined
- * the group.  Then only the operator's word shows that the cell was restored, so this function does
- * wait. */
-static bool wait_for_lost_leases(struct mover *m)
-{
-    bool lost = m->remembered.cell_lost;
-    for (uint32_t i = 0; i < m->change.count; i++) {
-        const struct peer *peer = m->change.peers[i];
-        lost = lost || (peer->is_successor && peer->cell.report.membership == GROUP_ALONE);
-    }
-    if (!lost || m->remembered.leases_end_ms != 0) {
-        return false;
-    }
-    if (m->goal.kind == MOVER_FINISH) {
-        m->remembered.leases_end_ms = m->now_ms; /* The mover that began the change has waited. */
-        return false;
-    }
-    m->remembered.leases_end_ms = m->now_ms + m->goal.lost_ms;
-    count_down(m);
-    return true;
-}
-
 /* Copies the group's ACLs to the cells that need them, and then changes the shard map.  A new cell
  * must have the ACLs before it serves anything.  The map's first cell has the authoritative ACLs,
  * so before that cell leaves, its ACLs must be copied to all the others. */
@@ -158,12 +121,14 @@ static void align_acls_and_change(struct mover *m)
             return;
         }
     }
-    mover_change(m);
+    if (!mover_await_line(m, mover_counter_floor(m) + GROUP_REVISION_GAP)) {
+        mover_change(m);
+    }
 }
 
 static bool wait_for_leases(struct mover *m)
 {
-    return wait_for_lost_leases(m) || wait_for_closed_locks(m);
+    return mover_await_lost_leases(m) || wait_for_closed_locks(m);
 }
 
 static void on_copies(struct mover *m)

@@ -141,9 +141,10 @@ static void conclude(struct mover *m, enum mover_presence presence)
     const struct group_report *looked = &m->looked;
     m->asked->cell.presence = presence;
     /* Raise `highest_epoch` only here, after this cell's shard maps have been read.  The next map
-     * that this program proposes gets the version `highest_epoch` + 1.  If a later answer could
+     * that this program proposes gets an epoch above `highest_epoch`.  If a later answer could
      * raise the value too, that map could replace one that this program has never read. */
     if (presence == MOVER_PRESENT) {
+        m->asked->surveyed_sealed_epoch = looked->sealed_epoch;
         const uint64_t epoch =
             looked->epoch > looked->sealed_epoch ? looked->epoch : looked->sealed_epoch;
         m->highest_epoch = epoch > m->highest_epoch ? epoch : m->highest_epoch;
@@ -255,6 +256,9 @@ static void on_map(struct mover *m)
     }
     struct held_map *held = sealed ? &m->sealed : &m->in_force;
     if (m->parsed.epoch > held->map.epoch) {
+        if (sealed) {
+            m->sealed_known_epoch = m->asked->recovery.seal_known_epoch;
+        }
         held->size = report->map.size;
         const bool valid =
             group_map_parse(copy_into(held->text, sizeof held->text, report->map), &held->map);
@@ -274,9 +278,13 @@ const struct group_map *mover_map_in_force(const struct mover *m)
     return m->in_force.map.epoch > 0 ? &m->in_force.map : NULL;
 }
 
+/* A map whose mover didn't know the map in force can never open.  It may list cells that have been
+ * given up since, so no later map may be derived from it. */
 const struct group_map *mover_map_sealed(const struct mover *m)
 {
-    return m->sealed.map.epoch > m->in_force.map.epoch ? &m->sealed.map : NULL;
+    const bool is_futile =
+        m->sealed_known_epoch != 0 && m->sealed_known_epoch < m->in_force.map.epoch;
+    return m->sealed.map.epoch > m->in_force.map.epoch && !is_futile ? &m->sealed.map : NULL;
 }
 
 const struct group_map *mover_newest_map(const struct mover *m)

@@ -117,8 +117,9 @@ static bool readmit(struct mover *m, struct group_cell *cell, const struct group
 {
     if (mover_peer(m, cell->id)->cell.presence == MOVER_PRESENT) {
         return REFUSE(m,
-                      "the cell %.*s still answers at %.*s; stop its replicas for good before "
-                      "a restored one takes its place",
+                      "the cell %.*s still answers at %.*s, and a restored one in its place would "
+                      "lack its data since the backup; if you want that, first stop its replicas "
+                      "for good",
                       SHOWN(cell->name), SHOWN(cell->endpoints));
     }
     cell->id = to->id;
@@ -144,14 +145,17 @@ static bool join(struct mover *m, struct group_map *map, const struct peer *peer
     }
     if (membership == GROUP_MEMBER && member == NULL && !mover_is_left_sealed(peer)) {
         return REFUSE(m,
-                      "the cell %.*s was removed as lost, so its names may be stale; stop it, "
-                      "and add a new cell, or one restored from its backup",
+                      "the cell %.*s was removed as lost, so its names may be stale; add a new "
+                      "cell instead, or one restored from its backup",
                       SHOWN(name));
     }
     if (map->cells_count == GROUP_CELLS_MAX) {
         return REFUSE(m, "a group has at most %d cells", GROUP_CELLS_MAX);
     }
-    map->cells[map->cells_count++] = m->goal_cell;
+    /* The OPEN of an older change might still reach the cell.  A first change voids that seal. */
+    if (member != NULL || !mover_is_left_sealed(peer)) {
+        map->cells[map->cells_count++] = m->goal_cell;
+    }
     return true;
 }
 
@@ -435,7 +439,9 @@ static bool check_survivor(struct mover *m, const struct group_map *map)
         const bool present = p->cell.presence == MOVER_PRESENT;
         readmits = readmits || (is_restored(&p->cell, MOVER_PRESENT) &&
                                 group_cell_by_id(map, p->cell.id) != NULL);
-        has_survivor = has_survivor || (present && p->cell.report.membership == GROUP_MEMBER);
+        /* The lost cells may have stopped asking a cell that is leaving. */
+        has_survivor = has_survivor || (present && p->cell.report.membership == GROUP_MEMBER &&
+                                        group_cell_by_id(mover_newest_map(m), p->cell.id) != NULL);
     }
     return !readmits || has_survivor ||
            REFUSE(m, "only restored cells answer, and their map may lack cells that joined "
@@ -479,7 +485,7 @@ bool mover_make_target(struct mover *m)
     }
     struct held_map *target = &m->change.target;
     struct writer w = writer_over(target->text, sizeof target->text);
-    map->epoch = m->highest_epoch + 1;
+    map->epoch = mover_next_epoch(m);
     print_map(map, &w);
     target->size = w.size;
     return (!w.failed && group_map_parse(bytes_of(w.data, w.size), &target->map)) ||

@@ -349,7 +349,10 @@ static void on_probed(struct mover *m)
     if (m->report.epoch != m->in_force.map.epoch) {
         mover_retry(m, "the map keeps changing");
     } else if (m->report.verdict == GROUP_DONE) {
-        mover_migrate(m, current(m)->copy, current(m)->large, on_attempt_ended);
+        const uint64_t gap = current(m)->large ? GROUP_LARGE_REVISION_GAP : GROUP_REVISION_GAP;
+        if (!mover_await_line(m, m->report.highest + gap)) {
+            mover_migrate(m, current(m)->copy, current(m)->large, on_attempt_ended);
+        }
     } else if (m->report.verdict == GROUP_TOO_LARGE) {
         on_large(m);
     } else {

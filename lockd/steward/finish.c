@@ -18,11 +18,11 @@ enum { ORDER_TIMEOUT_MS = 2 * STEWARD_ANSWER_MS }; /* Outlasts a fail-over of th
 /* ---------------------------------------------------------------- the mover */
 
 /* A new member leaves the change to the old ones, because it can't tell whether its maps list all
- * of them. */
+ * of them.  A cell without standing may have been given up, and might give up the others. */
 static bool may_run_mover(const struct steward *s)
 {
     const struct group_report *report = &s->report;
-    return report->membership == GROUP_MEMBER ||
+    return (report->membership == GROUP_MEMBER && service_has_standing(s->service, s->now_ms)) ||
            (report->membership == GROUP_ALONE && report->seal != 0 && s->next_map.cells_count == 1);
 }
 
@@ -37,6 +37,11 @@ static struct bytes new_endpoints(struct steward *s)
 void finish_tick(struct steward *s)
 {
     struct term *t = &s->term;
+    if (t->mover != NULL && !service_has_standing(s->service, s->now_ms)) {
+        mover_destroy(t->mover);
+        t->mover = NULL;
+        t->mover_call.number = 0;
+    }
     if (t->mover != NULL || s->now_ms < t->mover_at_ms || !may_run_mover(s)) {
         return;
     }
@@ -49,7 +54,7 @@ void finish_tick(struct steward *s)
         .finish.gives_up = change == s->report.sealed_epoch &&
                            lease_group_seal_gives_up(service_state(s->service)),
         .finish.epoch = s->report.epoch,
-        .revision_floor = mover_revision_floor(s->wall_ms),
+        .wall_ms = s->wall_ms,
         .timeout_ms = ORDER_TIMEOUT_MS,
     };
     if (change != 0 || goal.endpoints.size > 0 || stalls_has_abandoned_migration(s)) {
@@ -117,20 +122,23 @@ bool finish_may_be_left_behind(const struct steward *s)
 }
 
 /* Only a map that is in force in another cell counts, because the remaining members must raise
- * their revisions before a leaving one opens.  If that map is newer than the seal, the cell is
+ * their revisions before a leaving one opens.  If that map isn't the one of the seal, the cell is
  * sealed with it first, and opens after the next poll. */
 static bool leaving_order(struct steward *s, struct bytes text, struct group_order *ret_order)
 {
     const struct group_report *report = &s->report;
     struct group_map map;
     if (!finish_may_be_left_behind(s) || !group_map_parse(text, &map) ||
-        !bytes_equal(map.name, s->next_map.name) || map.epoch < report->sealed_epoch ||
-        group_cell_by_id(&map, s->cell) != NULL) {
+        !bytes_equal(map.name, s->next_map.name) || group_cell_by_id(&map, s->cell) != NULL) {
         return false;
     }
-    if (map.epoch == report->sealed_epoch) {
+    if (bytes_equal(text, report->map)) {
         *ret_order = (struct group_order){.step = GROUP_OPEN, .open.seal = report->seal};
-        return bytes_equal(text, report->map);
+        return true;
+    }
+    if (map.epoch <= report->sealed_epoch &&
+        !lease_group_seal_is_futile(service_state(s->service), &map)) {
+        return false;
     }
     s->term.own_seal_epoch = map.epoch;
     *ret_order = (struct group_order){

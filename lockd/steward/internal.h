@@ -3,7 +3,8 @@
  * internal.h -- the state of the steward, and the interfaces between its files.
  *
  *     steward.c     the mastership, the tick, and calls with their timeouts
- *     stalls.c      polls the other cells, and detects abandoned work
+ *     questions.c   asks the other cells whether this one is a member
+ *     stalls.c      detects abandoned work
  *     finish.c      runs the mover; takes a cell out of a change that has left it behind
  *     acls.c        schedules the passes of acl_sync.h
  *     endpoints.c   computes this cell's endpoints from its members' addresses
@@ -16,7 +17,10 @@
 #include "lockd/steward/steward.h"
 #include "paxos/base/rng.h"
 
-enum { STEWARD_TEXT_MAX = 256 };
+enum {
+    STEWARD_TEXT_MAX = 256,
+    POLLS_MAX = 2 * GROUP_CELLS_MAX, /* The cells of the map in force, and of a sealed map. */
+};
 
 struct call;
 
@@ -36,6 +40,10 @@ struct poll {
     uint64_t cell;
     uint64_t again_ms;
     uint64_t change; /* The epoch of the change that has sealed the cell; 0: none, or unknown. */
+    uint64_t asked_ms; /* Of the latest question. */
+    bool asks_next;    /* That question is for the map with which the cell is sealed. */
+    bool said_yes;
+    uint64_t yes_asked_ms; /* With `said_yes`: when that question was asked. */
 };
 
 /* Unfinished work, and since when it has looked the same. */
@@ -48,7 +56,9 @@ struct stall {
 struct term {
     uint64_t epoch; /* 0: the steward is idle. */
 
-    struct poll polls[GROUP_CELLS_MAX]; /* In the order of the map. */
+    struct poll polls[POLLS_MAX]; /* In the order of the maps. */
+    uint32_t polls_count;
+    bool polls_are_complete; /* This is a member, and the polls cover both of its maps. */
     struct stall change, migration;
     uint64_t change_patience_ms;
     uint64_t map_epoch; /* The epoch of the map in force at the previous tick. */
@@ -87,10 +97,14 @@ struct steward {
 
 /* ---------------------------------------------------------------- steward.c */
 
-/* Sends an order to a cell, which may be the steward's own.  If `order` is NULL, reads another
- * cell's map instead.  `ended` is called exactly once, unless the mastership ends first. */
+/* Sends an order to a cell, which may be the steward's own.  `ended` is called exactly once, unless
+ * the mastership ends first. */
 void steward_call(struct steward *s, struct call *call, const struct group_cell *to,
                   const struct group_order *order, call_ended *ended);
+
+/* -------------------------------------------------------------- questions.c */
+
+void questions_tick(struct steward *s);
 
 /* ----------------------------------------------------------------- stalls.c */
 

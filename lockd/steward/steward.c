@@ -11,7 +11,7 @@
 
 #include <stdlib.h>
 
-enum { CALLS = GROUP_CELLS_MAX + 2 };
+enum { CALLS = POLLS_MAX + 2 };
 
 struct steward *steward_create(struct service *service, const struct steward_host *host,
                                uint64_t seed)
@@ -29,8 +29,8 @@ struct steward *steward_create(struct service *service, const struct steward_hos
 
 static struct call *call_at(struct term *t, uint32_t index)
 {
-    return index < GROUP_CELLS_MAX    ? &t->polls[index].call
-           : index == GROUP_CELLS_MAX ? &t->mover_call
+    return index < POLLS_MAX    ? &t->polls[index].call
+           : index == POLLS_MAX ? &t->mover_call
                                       : &t->acls_call;
 }
 
@@ -52,14 +52,14 @@ void steward_call(struct steward *s, struct call *call, const struct group_cell 
     s->calls = s->calls % UINT32_MAX + 1;
     *call = (struct call){
         .number = s->calls, .deadline_ms = s->now_ms + STEWARD_ANSWER_MS, .ended = ended};
-    struct steward_call out = {.number = call->number, .to = *to, .method = OP_NODE_GET};
-    if (order != NULL) {
-        struct writer w = writer_over(s->order_bytes, sizeof s->order_bytes);
-        group_order_encode(order, &w);
-        assert(!w.failed);
-        out.order = bytes_of(w.data, w.size);
-        out.method = group_is_query(order->step) ? OP_GROUP_QUERY : OP_GROUP_ORDER;
-    }
+    struct writer w = writer_over(s->order_bytes, sizeof s->order_bytes);
+    group_order_encode(order, &w);
+    assert(!w.failed);
+    const struct steward_call out = {
+        .number = call->number,
+        .to = *to,
+        .method = group_is_query(order->step) ? OP_GROUP_QUERY : OP_GROUP_ORDER,
+        .order = bytes_of(w.data, w.size)};
     if (to->id == s->cell) {
         request_locally(s, &out);
     } else {
@@ -127,17 +127,26 @@ static void read_own_state(struct steward *s)
 
 static void tick(struct steward *s, const struct paxos_members *members)
 {
-    s->tick_ms = s->now_ms + STEWARD_TICK_MS;
+    const bool is_in_doubt = s->term.epoch != 0 && !service_has_standing(s->service, s->now_ms);
+    s->tick_ms = s->now_ms + (is_in_doubt ? STEWARD_DOUBT_TICK_MS : STEWARD_TICK_MS);
     endpoints_observe(&s->endpoints, members, &s->host);
     if (s->term.epoch == 0) {
         return;
     }
     read_own_state(s);
-    for (uint32_t i = 0; i < GROUP_CELLS_MAX; i++) {
+    for (uint32_t i = 0; i < POLLS_MAX; i++) {
         expire(s, &s->term.polls[i].call);
     }
     stalls_tick(s);
+    questions_tick(s);
     finish_tick(s);
+}
+
+/* A cell that has just joined must ask at once, because it serves unconfirmed until the answer. */
+static bool has_new_map(const struct steward *s)
+{
+    const struct group_map *map = lease_group_map(service_state(s->service));
+    return s->term.epoch != 0 && map != NULL && map->epoch != s->term.map_epoch;
 }
 
 void steward_run(struct steward *s, uint64_t now_ms, uint64_t wall_ms)
@@ -157,7 +166,7 @@ void steward_run(struct steward *s, uint64_t now_ms, uint64_t wall_ms)
         s->term.epoch = epoch;
         s->tick_ms = 0;
     }
-    if (now_ms >= s->tick_ms) {
+    if (now_ms >= s->tick_ms || has_new_map(s)) {
         tick(s, status.members);
     }
     if (epoch != 0) {
@@ -173,6 +182,9 @@ uint64_t steward_wake_ms(const struct steward *s)
     const struct term *t = &s->term;
     if (t->epoch == 0) {
         return s->tick_ms;
+    }
+    if (has_new_map(s)) {
+        return 0;
     }
     const uint64_t calls_ms = min_of(deadline_ms(&t->mover_call), deadline_ms(&t->acls_call));
     return min_of(min_of(s->tick_ms, calls_ms), min_of(finish_wake_ms(s), acls_wake_ms(s)));

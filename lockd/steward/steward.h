@@ -3,6 +3,7 @@
  * steward.h -- the *steward* does a master's routine work for its group, so that neither an
  * operator nor a client has to:
  *
+ *     - It asks the other cells whether this cell is still a member, which regains standing.
  *     - It finishes the migrations and map changes of a mover that has stopped.
  *     - It keeps the cell's ACLs equal to the root cell's ACLs.
  *     - It keeps the cell's endpoints in the map up to date.
@@ -24,6 +25,7 @@
 
 enum {
     STEWARD_TICK_MS = 1000, /* The interval at which the steward looks for work. */
+    STEWARD_DOUBT_TICK_MS = 200, /* The same while the cell lacks standing. */
     /* Work that makes no progress for this long counts as abandoned. */
     STEWARD_PATIENCE_MS = 2000,
     STEWARD_PATIENCE_MS_MAX = 32000,
@@ -35,9 +37,8 @@ enum {
 struct steward_call {
     uint32_t number;      /* Identifies the call in steward_answer(). */
     struct group_cell to; /* Only `id`, `name` and `endpoints` are set. */
-    /* OP_GROUP_ORDER, OP_GROUP_QUERY, or OP_NODE_GET for a stale read of GROUP_FILE. */
-    enum operation method;
-    struct bytes order; /* An encoded struct group_order; empty for OP_NODE_GET. */
+    enum operation method; /* OP_GROUP_ORDER or OP_GROUP_QUERY. */
+    struct bytes order;    /* An encoded struct group_order. */
 };
 
 /* The callbacks must not call the steward. */

@@ -167,7 +167,7 @@ static void run_mover(uint32_t at)
                               .cell = word(cell_names[at]),
                               .id = cells[at].id,
                               .endpoints = word(cell_names[at]),
-                              .revision_floor = UINT64_C(1) << 40,
+                              .above = UINT64_C(1) << 40,
                               .bind_ms = 100,
                               .timeout_ms = 100};
     const uint32_t flags = pick(&input, 256);

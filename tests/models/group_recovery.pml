@@ -31,10 +31,14 @@
  * a survey that overlaps other steps; a lost cell that isn't armed; clock skew; the library; format
  * levels.
  *
+ * The code is stricter in two points: an operator's mover always waits, and a steward never does.
+ *
  * The steps in the code:
  *
  *     survey, command, finish     mover_survey(), mover_make_target(), mover_apply_finish()
- *     seal, prepare_open, open    check_seal(), choose_floor(), order_open()
+ *     seal, prepare_open, open    check_seal(), mover_counter_floor(), order_open()
+ *     marks, bars and the wait    order_mark(), mark_bar_omitted(), mover_await_lost_leases()
+ *     the question                gate_admits_question(), steward/questions.c
  *     RETIRES                     lease_group_is_given_up_by()
  */
 #ifndef FOUNDERS /* Cells of the first map. */

@@ -65,6 +65,7 @@ enum option_key {
     OPTION_LATENCIES,
     OPTION_FAIL_OVERS,
     OPTION_GROUP,
+    OPTION_DISASTERS,
     OPTION_SCALING,
     OPTION_ROUNDS,
     OPTION_ZOOKEEPER,
@@ -82,6 +83,8 @@ static const struct argp_option option_table[] = {
     {"full", OPTION_FULL, NULL, 0, "Use real stores, on simulated disks that fail", 0},
     {"f", 0, NULL, OPTION_ALIAS | OPTION_HIDDEN, NULL, 0},
     {"group", OPTION_GROUP, NULL, 0, "Simulate groups of cells, whose directories move", 0},
+    {"disasters", OPTION_DISASTERS, NULL, 0,
+     "Simulate groups that lose cells, and an operator who runs every recovery procedure", 0},
     {"zookeeper", OPTION_ZOOKEEPER, NULL, 0, "Simulate clients of ZooKeeper's protocol", 0},
     {"piles", OPTION_PILES, "PERCENT", OPTION_ARG_OPTIONAL,
      "Pile up one kind of thing and end it at once, and fail if a turn costs too much", 0},
@@ -318,6 +321,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case OPTION_LATENCIES:
         o->latencies = true;
         break;
+    case OPTION_DISASTERS:
+        o->pool.run.group = o->pool.run.disasters = true;
+        return 0;
     case OPTION_GROUP:
         o->pool.run.group = true;
         break;
@@ -380,7 +386,8 @@ static const char *replay_command(const char *program, const struct options *o, 
     if (o->pool.run.piles_percent > 0) {
         snprintf(piles, sizeof piles, " --piles=%u", o->pool.run.piles_percent);
     }
-    snprintf(text, size, "%s%s%s%s%s%s", program, piles, o->pool.run.group ? " --group" : "",
+    snprintf(text, size, "%s%s%s%s%s%s", program, piles,
+             o->pool.run.disasters ? " --disasters" : o->pool.run.group ? " --group" : "",
              o->pool.run.zookeeper ? " --zookeeper" : "", o->pool.run.full ? " --full" : "",
              profile_options[o->pool.run.profile]);
     return text;

@@ -32,7 +32,7 @@ simulator_sources = piles_sources + files(
   'experiments/latency_cell.c', 'experiments/one_loss.c', 'experiments/probes.c',
   'experiments/script.c', 'experiments/sweep.c', 'experiments/sweep_scenarios.c',
   'group/answers.c', 'group/bank.c', 'group/cells.c', 'group/copies.c', 'group/faults.c',
-  'group/cuts.c',
+  'group/cuts.c', 'group/disasters.c', 'group/disasters_checks.c',
   'group/files.c', 'group/given_up.c', 'group/holds.c', 'group/ledger.c', 'group/ledger_locks.c',
   'group/ledger_migrations.c', 'group/ledger_twophase.c', 'group/ledger_txns.c', 'group/movers.c',
   'group/ops.c', 'group/relays.c', 'group/restore.c', 'group/rounds.c', 'group/run.c',

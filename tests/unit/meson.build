@@ -37,7 +37,7 @@ foreach unit : [
    ['access', 'backlog', 'cache', 'cache_bounds', 'cache_commands', 'cache_lease', 'cache_model',
     'cleanup', 'credentials', 'delay', 'ending', 'exceeded', 'first_admin', 'group', 'group_cache',
     'ephemeral', 'forward', 'group_watch', 'leader', 'map_check', 'watch_cursor',
-    'budgets', 'group_times', 'orphan', 'pace', 'read_lanes',
+    'budgets', 'gate', 'group_times', 'orphan', 'pace', 'read_lanes',
     'level', 'limits', 'lock', 'open', 'operators', 'overview', 'ownership',
     'queue', 'quota', 'service', 'session', 'session_list', 'twophase', 'twophase_others',
     'twophase_conflicts', 'crowds', 'shortage', 'storm', 'timers', 'txn', 'watch', 'watch_bounds',
@@ -71,7 +71,7 @@ foreach unit : [
   ['tools', [], ['lockbench']],
   ['tools', [mover_lib, lease_lib, paxos_lib],
    ['mover', 'mover_backup', 'mover_duplicates', 'mover_faults', 'mover_finish',
-    'mover_twophase']],
+    'mover_lost', 'mover_twophase']],
   ['lockd/steward', [steward_lib, lease_lib, paxos_lib], ['endpoints', 'left_behind']],
 ]
   foreach name : unit[2]

@@ -182,6 +182,24 @@ tests:
           - labels: '{job="lockd-none-serves", severity="page", alertname="LockdNoMaster"}'
             value: 1
 
+  - name: waiting cells
+    interval: 1m
+    input_series:
+      - series: up{job="lockd-waits"}
+        values: 1+0x30
+      - series: lockd_master{job="lockd-waits"}
+        values: 0+0x30
+      - series: lockd_group_waiting{job="lockd-waits"}
+        values: 1+0x30
+      - series: lockd_group_waiting{job="lockd-restarted"}
+        values: 0+0x9 1 0+0x19
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 30m
+        exp_samples:
+          - labels: '{job="lockd-waits", severity="page", alertname="LockdGroupCellWaiting"}'
+            value: 1
+
   - name: orphans
     interval: 1m
     input_series:

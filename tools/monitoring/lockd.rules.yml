@@ -22,6 +22,7 @@ groups:
           group by (job) (up{job=~"lockd.*"})
             unless on (job) (lockd_master == 1)
             unless on (job) (lockd_master_known == 1 and on (job) up == 0)
+            unless on (job) (lockd_group_waiting == 1)
         for: 1m
         labels:
           severity: page
@@ -400,7 +401,20 @@ groups:
           summary: "The cell {{ $labels.job }} serves no name of its group"
           description: It was restored, and the group has not added it again.
           next_step: Run `lockctl group add` with its endpoints.
-          runbook: docs/operating/shard.md#when-a-cell-is-lost
+          runbook: docs/operating/recovery.md#a-cell-is-lost
+
+      - alert: LockdGroupCellWaiting
+        expr: max by (job) (lockd_group_waiting) == 1
+        for: 1m
+        labels:
+          severity: page
+        annotations:
+          summary: "The cell {{ $labels.job }} waits for its group, and serves no client"
+          description: It was down, and no other cell has confirmed that it is still a member.
+          next_step: >-
+            Start the other cells. If you can't, and nobody has begun to remove or replace this
+            cell, run `lockctl group confirm` with its endpoints.
+          runbook: docs/operating/recovery.md#a-cell-waits-for-its-group
 
       - alert: LockdGroupCellGivenUp
         expr: max by (job) (lockd_group_given_up) == 1
@@ -411,7 +425,7 @@ groups:
           summary: "The cell {{ $labels.job }} was removed as lost, but is running"
           description: It only redirects clients, and may have the only copy of files and znodes.
           next_step: Take a backup of it, and stop it.
-          runbook: docs/operating/shard.md#when-a-lost-cell-comes-back
+          runbook: docs/operating/recovery.md#a-lost-cell-comes-back
 
       # Only a master's map counts as outdated: a replica that is cut off keeps its old one.
       - alert: LockdGroupMapsDiffer

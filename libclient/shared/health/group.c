@@ -71,6 +71,9 @@ static enum health_state state_of(const struct health_group *group, const struct
     if (status->group_given_up) {
         return HEALTH_CELL_GIVEN_UP;
     }
+    if (status->group_waiting) {
+        return HEALTH_CELL_WAITING;
+    }
     if (status->group_removed && !cell->is_listed) {
         return HEALTH_CELL_REMOVED;
     }
@@ -202,7 +205,7 @@ static void add_cell(struct judgement *j, struct health_cell *cell)
         return;
     }
     /* The cell may be electing a master, or the other masters may be about to miss it. */
-    const bool unsure = cell->state == HEALTH_CELL_DOWN
+    const bool unsure = cell->state == HEALTH_CELL_DOWN || cell->state == HEALTH_CELL_WAITING
                             ? cell->status != NULL
                             : cell->state == HEALTH_CELL_UNKNOWN && !cell->refused &&
                                   (cell->status == NULL || !cell->status->serving);
@@ -272,8 +275,8 @@ bool health_judge_group(struct health *h, const struct health_group *group)
 
 bool health_cell_has_master(const struct health_cell *cell)
 {
-    return cell->status != NULL && cell->status->serving && !health_is_withheld(cell->status) &&
-           cell->state != HEALTH_CELL_REPLACED;
+    return cell->status != NULL && wire_is_master(cell->status) &&
+           !health_is_withheld(cell->status) && cell->state != HEALTH_CELL_REPLACED;
 }
 
 const char *health_cell_summary(const struct health_cell *cell)
@@ -297,6 +300,7 @@ const char *health_state_word(enum health_state state)
         [HEALTH_CELL_HEALTHY] = "healthy",   [HEALTH_CELL_WEAK] = "weak",
         [HEALTH_CELL_DOWN] = "down",         [HEALTH_CELL_UNKNOWN] = "unknown",
         [HEALTH_CELL_RESTORED] = "restored", [HEALTH_CELL_REPLACED] = "replaced",
-        [HEALTH_CELL_GIVEN_UP] = "given up", [HEALTH_CELL_REMOVED] = "removed"};
+        [HEALTH_CELL_GIVEN_UP] = "given up", [HEALTH_CELL_REMOVED] = "removed",
+        [HEALTH_CELL_WAITING] = "waiting"};
     return words[state];
 }

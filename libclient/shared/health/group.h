@@ -18,6 +18,7 @@ enum health_state {
     HEALTH_CELL_DOWN,
     HEALTH_CELL_UNKNOWN,
     HEALTH_CELL_RESTORED,
+    HEALTH_CELL_WAITING, /* For another cell to confirm that it is still a member. */
     HEALTH_CELL_REPLACED, /* A different cell answers at its endpoints. */
     HEALTH_CELL_GIVEN_UP,
     HEALTH_CELL_REMOVED,

@@ -299,18 +299,25 @@ void health_judge_cell(struct health *h, const struct wire_status *master,
         health_judge_without_master(h, master, answers, count);
         return;
     }
+    if (master->group_waiting) {
+        health_judge_waiting(h, master);
+        return;
+    }
     const uint64_t voters = health_count_voters(master);
     const uint64_t allowed = health_allowed_failures(master);
     const bool refuses_growth = master->low_space || master->low_memory;
     const bool serves_names = !master->group_restored && !master->group_given_up;
-    const bool healthy =
-        master->survives >= allowed && !refuses_growth && master->closed_ms == 0 && serves_names;
+    const bool is_shut_out = health_is_shut_out(master);
+    const bool healthy = master->survives >= allowed && !refuses_growth &&
+                         master->closed_ms == 0 && serves_names && !is_shut_out;
     char closed[64] = "";
     if (!serves_names) {
         snprintf(closed, sizeof closed, "no name is served; ");
     } else if (master->closed_ms > 0) {
         snprintf(closed, sizeof closed, "no lock is granted for another %" PRIu64 " s; ",
                  closed_s(master));
+    } else if (is_shut_out) {
+        snprintf(closed, sizeof closed, "a link to another cell needs repair; ");
     }
     const uint64_t read_replicas = health_count_read_replicas(master);
     char besides[48] = "";

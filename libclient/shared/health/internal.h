@@ -47,6 +47,13 @@ void health_add_link(struct health *h, const struct wire_status *master,
                      const struct wire_group_link *link);
 void health_add_unlinked(struct health *h);
 
+/* Returns true if another cell refuses this master, or a stranger answers in its place.  The cell
+ * then can't learn that it was given up. */
+bool health_is_shut_out(const struct wire_status *master);
+
+/* Judges a cell whose master has `group_waiting`. */
+void health_judge_waiting(struct health *h, const struct wire_status *master);
+
 /* A clause for any advice to stop a cell; empty if the cell has no znodes. */
 struct health_znodes {
     char text[96];

@@ -2,7 +2,7 @@
  *
  * member.c -- the findings about a cell's part in its group that its own master reports.
  *
- * They are only warnings in the verdict of the cell, which still survives as many failures as
+ * Most are only warnings in the verdict of the cell, which still survives as many failures as
  * before.  group.c counts them in the verdict of the group.
  */
 #include "libclient/shared/health/internal.h"
@@ -31,13 +31,15 @@ bool health_add_membership(struct health *h, const struct wire_status *master)
     } else if (master->group_given_up && master->znodes > 0) {
         health_add(h, 0,
                    "the group %.*s has given this cell up as lost%s; stop it only after `lockctl "
-                   "backup FILE`; to get its data back, restore that and add it to the group",
+                   "backup FILE`; unless a restored cell has replaced it, you get its data back if "
+                   "you restore that and add it to the group",
                    health_width(master->group), master->group.data,
                    health_describe_znodes(master).text);
     } else if (master->group_given_up) {
         health_add(h, 0,
-                   "the group %.*s has given this cell up as lost: stop it; to get its data "
-                   "back, first take a backup, and then restore that and add it to the group",
+                   "the group %.*s has given this cell up as lost: stop it; unless a restored cell "
+                   "has replaced it, you get its data back if you first take a backup, and then "
+                   "restore that and add it to the group",
                    health_width(master->group), master->group.data);
     } else if (master->group_removed && !master->group_sealed && master->znodes > 0) {
         health_add(h, 0,
@@ -127,7 +129,37 @@ void health_add_unlinked(struct health *h)
 {
     health_add(h, 0,
                "while a link to another cell is missing, masters can't finish interrupted "
-               "changes, copy access lists, or notice that a cell was given up");
+               "changes, copy access lists, or notice that a cell was given up, and a cell that "
+               "restarts entirely may have to wait");
+}
+
+bool health_is_shut_out(const struct wire_status *master)
+{
+    bool found = false;
+    for (uint32_t i = 0; i < master->group_links_count; i++) {
+        const struct wire_group_link *link = &master->group_links[i];
+        found = found || (!health_link_works(link) && !health_is(link->state, "silent"));
+    }
+    return found;
+}
+
+void health_judge_waiting(struct health *h, const struct wire_status *master)
+{
+    health_begin(h, HEALTH_DOWN,
+                 "the cell %.*s was down, and waits until another cell confirms that it is still a "
+                 "member of the group %.*s",
+                 health_width(master->cell), master->cell.data, health_width(master->group),
+                 master->group.data);
+    for (uint32_t i = 0; i < master->group_links_count; i++) {
+        if (!health_link_works(&master->group_links[i])) {
+            health_add_link(h, master, &master->group_links[i]);
+        }
+    }
+    health_add_command(h,
+                       "start the other cells, or repair the links to them; if you can't, and "
+                       "nobody has begun to remove or replace this cell, run this with its "
+                       "endpoints: ",
+                       "lockctl group confirm");
 }
 
 void health_add_member(struct health *h, const struct wire_status *master)
@@ -146,5 +178,10 @@ void health_add_member(struct health *h, const struct wire_status *master)
     }
     if (unlinked) {
         health_add_unlinked(h);
+    }
+    if (unlinked && master->group_never_confirmed) {
+        health_add(h, 0,
+                   "no other cell has ever confirmed this cell, so if you declare it lost, it must "
+                   "never start again");
     }
 }

@@ -44,7 +44,7 @@ static void add_itself(struct health *h, const struct wire_status *status)
 
 void health_judge_replica(struct health *h, const struct wire_status *status)
 {
-    if (status->serving) {
+    if (wire_is_master(status)) {
         health_judge_cell(h, status, &(struct health_answer){.status = status}, 1);
         return;
     }

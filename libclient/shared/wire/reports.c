@@ -22,6 +22,11 @@ static bool has_next_page(const void *sessions)
     return ((const struct wire_sessions *)sessions)->more;
 }
 
+bool wire_is_master(const struct wire_status *status)
+{
+    return status->serving || status->group_waiting;
+}
+
 bool wire_is_forming(const struct wire_status *status)
 {
     return WIRE_TEXT_IS(status->role, "forming");

@@ -350,6 +350,9 @@ struct wire_lock {
     bool more; /* There are more claims than these. */
 };
 
+/* Whether the replica is the master, even if it serves only operators. */
+bool wire_is_master(const struct wire_status *status);
+
 /* Whether the replica belongs to a cell that hasn't been founded yet. */
 bool wire_is_forming(const struct wire_status *status);
 

@@ -9,6 +9,7 @@
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/commands.h"
 #include "lockd/core/credentials.h"
+#include "lockd/core/gate.h"
 #include "lockd/core/group.h"
 #include "lockd/core/operators.h"
 #include "lockd/core/reads.h"
@@ -249,7 +250,9 @@ enum service_outcome service_relayed(struct service *s, uint64_t now_ms, struct 
     if (!twophase_message_decode(message, &m) || m.step >= TWOPHASE_DECIDE) {
         return SERVICE_BAD_ORDER;
     }
-    if (s->in_group && m.to == s->cell_id && m.from != s->cell_id) {
+    /* Decisions must reach a waiting cell, because its reservations may block its repair. */
+    if (s->in_group && m.to == s->cell_id && m.from != s->cell_id &&
+        !(m.step == TWOPHASE_PREPARE && gate_is_waiting(s))) {
         receive(s, &m);
     }
     return SERVICE_DONE;

@@ -70,6 +70,17 @@ void zk_refuse(struct service *s, struct zk_connection *c, const char *reason)
     zk_close(s, c, reason);
 }
 
+const char *zk_gate_refusal(const struct service *s)
+{
+    static const char *const reasons[] = {
+        [SERVICE_SERVING] = NULL,
+        [SERVICE_WAITING] = "the cell waits until its group confirms it; see `lockctl health`",
+        [SERVICE_RESTORED] = "the cell was restored, and its group hasn't readmitted it yet",
+        [SERVICE_GIVEN_UP] = "the group has given this cell up as lost",
+    };
+    return reasons[service_gate(s, s->now_ms)];
+}
+
 void zk_connection_end(struct service *s, struct zk_connection *c)
 {
     assert(c->state == ZK_CLOSED);

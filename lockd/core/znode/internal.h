@@ -246,6 +246,9 @@ void zk_connection_free(struct service *s, struct zk_connection *c);
 void zk_close(struct service *s, struct zk_connection *c, const char *reason);
 void zk_refuse(struct service *s, struct zk_connection *c, const char *reason);
 
+/* Returns why the cell's state in its group forbids serving, or NULL if it doesn't. */
+const char *zk_gate_refusal(const struct service *s);
+
 /* All connections together may buffer as much as the queue of commands. */
 void zk_close_if_too_large(struct service *s, struct zk_connection *c);
 

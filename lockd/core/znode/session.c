@@ -9,7 +9,6 @@
  */
 #include "lockd/core/budgets.h"
 #include "lockd/core/commands.h"
-#include "lockd/core/map_check.h"
 #include "lockd/core/shortage.h"
 #include "lockd/core/znode/internal.h"
 
@@ -218,8 +217,10 @@ void zookeeper_connect(struct service *s, uint64_t now_ms, const struct zookeepe
     write_raw(&address, offer->address.data, offer->address.size);
     if (!decoded || !zk_add_identities(s, c, request->proven)) {
         zk_close(s, c, "its handshake is malformed");
-    } else if (s->epoch == 0 || s->closing || s->awaits_lists || map_check_holds_back(s)) {
+    } else if (s->epoch == 0 || s->closing || s->awaits_lists) {
         zk_close(s, c, "this replica doesn't serve as the master");
+    } else if (zk_gate_refusal(s) != NULL) {
+        zk_refuse(s, c, zk_gate_refusal(s));
     } else if (hello.session == 0) {
         open_session(s, c, &hello, offer);
     } else {

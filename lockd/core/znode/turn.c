@@ -138,8 +138,19 @@ static bool is_sweep(const struct lease_command *command)
 
 /* -------------------------------------------------------------------- turn */
 
+static void close_unless_serving(struct service *s)
+{
+    const char *refusal = zk_gate_refusal(s);
+    if (refusal != NULL) {
+        LIST_FOR_EACH(c, &s->zookeeper->all, struct zk_connection, all_at) {
+            zk_close(s, c, refusal);
+        }
+    }
+}
+
 void zookeeper_propose(struct service *s)
 {
+    close_unless_serving(s);
     LIST_FOR_EACH(c, &s->zookeeper->delayed, struct zk_connection, ready_at) {
         if (c->resume_ms <= s->now_ms) {
             list_remove(&c->ready_at);

@@ -37,7 +37,8 @@ void word_print(const struct word_call *call, const char *format, ...)
 
 static bool is_serving(const struct loop *l)
 {
-    return !l->stopping && (l->master.view.serving || l->master.view.master != 0);
+    return !l->stopping && (l->master.view.serving || l->master.view.master != 0) &&
+           service_gate(l->service, l->polled_ms) == SERVICE_SERVING;
 }
 
 static const char *mode(const struct loop *l)

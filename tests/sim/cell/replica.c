@@ -129,8 +129,8 @@ static bool execute_output(struct world *w, struct replica *r, const struct serv
     for (uint32_t i = 0; w->hooks != NULL && i < out->relays_count; i++) {
         w->hooks->relay(w, r, &out->relays[i]);
     }
-    if (w->hooks != NULL && out->map_round != 0) {
-        w->hooks->read_maps(w, r, out->map_round);
+    if (w->hooks != NULL && out->reads_maps) {
+        w->hooks->read_maps(w, r);
     }
     if (w->hooks != NULL && out->zookeeper != NULL) {
         w->hooks->zookeeper(w, r, out->zookeeper);
@@ -297,10 +297,9 @@ void replica_relay_failed(struct world *w, struct replica *r, uint64_t cell)
     schedule_turn(w, r);
 }
 
-void replica_map_read(struct world *w, struct replica *r, uint64_t cell, uint32_t round,
-                      struct bytes map)
+void replica_map_read(struct world *w, struct replica *r, uint64_t cell, struct bytes map)
 {
-    service_map_read(service_of(r), replica_now_ms(w, r), cell, round, map);
+    service_map_read(service_of(r), replica_now_ms(w, r), cell, map);
     schedule_turn(w, r);
 }
 

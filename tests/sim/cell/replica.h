@@ -122,8 +122,7 @@ void replica_request(struct world *w, struct replica *r, const struct service_re
 enum service_outcome replica_relayed(struct world *w, struct replica *r, struct bytes principal,
                                      struct bytes message);
 void replica_relay_failed(struct world *w, struct replica *r, uint64_t cell);
-void replica_map_read(struct world *w, struct replica *r, uint64_t cell, uint32_t round,
-                      struct bytes map);
+void replica_map_read(struct world *w, struct replica *r, uint64_t cell, struct bytes map);
 void replica_wake(struct world *w, struct replica *r); /* After input that a hook has given. */
 void replica_forget(struct world *w, struct replica *r, uint64_t connection);
 void replica_slow(struct world *w, struct replica *r, uint64_t connection, bool slow);

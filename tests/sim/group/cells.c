@@ -8,7 +8,7 @@
  */
 #include "paxos/codec.h"
 #include "tests/sim/cell/net.h"
-#include "tests/sim/group/group.h"
+#include "tests/sim/group/disasters.h"
 #include "tests/sim/group/ledger.h"
 
 enum { QUEUE_COMMANDS = 1024, PART_BYTES = 4096 };
@@ -97,6 +97,9 @@ static void on_command(void *context, const struct lease_at *at,
     const struct group_report before = c->report;
     update_report(c);
 
+    if (c->group->disasters != NULL && is_order) {
+        disasters_applied(c, &before);
+    }
     if (c->group->plan.measuring) {
         return;
     }
@@ -219,16 +222,22 @@ void cells_init(struct group *g)
     }
 }
 
+void cell_set_address(struct cell *c, uint32_t address)
+{
+    struct writer all = writer_over(c->endpoints, sizeof c->endpoints - 1);
+    for (uint32_t j = 0; j < c->world.plan.replicas; j++) {
+        snprintf(c->addresses[j], sizeof c->addresses[j], "%c%c:1", 'a' + address, '1' + j);
+        write_raw(&all, ",", j > 0);
+        write_raw(&all, c->addresses[j], strlen(c->addresses[j]));
+    }
+    c->group->at_address[address] = c;
+}
+
 void cells_start(struct group *g)
 {
     for (uint32_t i = 0; i < g->plan.cells; i++) {
         struct cell *c = &g->cells[i];
-        struct writer all = writer_over(c->endpoints, sizeof c->endpoints - 1);
-        for (uint32_t j = 0; j < c->world.plan.replicas; j++) {
-            snprintf(c->addresses[j], sizeof c->addresses[j], "%c%c:1", 'a' + i, '1' + j);
-            write_raw(&all, ",", j > 0);
-            write_raw(&all, c->addresses[j], strlen(c->addresses[j]));
-        }
+        cell_set_address(c, i);
         cell_set_state(c, cell_new_state(c));
         net_start(&c->world);
         replicas_start(&c->world);
@@ -280,7 +289,7 @@ struct cell *cell_at(struct group *g, struct bytes address, uint32_t *ret_replic
     if (ret_replica != NULL) {
         *ret_replica = address.data[1] - (unsigned)'1';
     }
-    return &g->cells[address.data[0] - 'a'];
+    return g->at_address[address.data[0] - 'a'];
 }
 
 const struct group_map *cells_map(const struct group *g)

@@ -15,7 +15,6 @@ struct answer {
     uint32_t replica; /* The index of the master. */
     uint64_t run_id;  /* Identifies its process. */
     uint64_t cell;    /* The id under which it knows the other cell. */
-    uint32_t round;
     size_t size;
     uint8_t map[];
 };
@@ -28,20 +27,20 @@ static void on_answer(struct world *w, const struct event *event)
         return;
     }
     if (r->run_id == a->run_id) {
-        replica_map_read(w, r, a->cell, a->round, bytes_of(a->map, a->size));
+        replica_map_read(w, r, a->cell, bytes_of(a->map, a->size));
     }
     free(a);
 }
 
-static void read_map(struct cell *c, const struct replica *r, const struct group_cell *named,
-                     uint32_t round)
+static void read_map(struct cell *c, const struct replica *r, const struct group_cell *named)
 {
     struct group *g = c->group;
     struct cell *other = cell_at(g, named->endpoints, /* ret_replica= */ NULL);
     const struct replica *master = replica_master(&other->world);
     struct lease_stat stat;
     struct bytes map;
-    if (other == c || master == NULL || relays_lose(c, other) || relays_lose(other, c) ||
+    if (other == c || other->id != named->id || master == NULL || relays_lose(c, other) ||
+        relays_lose(other, c) ||
         lease_get(service_state(master->service), bytes_of_string(GROUP_FILE), &stat, &map) !=
             LEASE_OK) {
         return;
@@ -50,7 +49,6 @@ static void read_map(struct cell *c, const struct replica *r, const struct group
     *a = (struct answer){.replica = r->index,
                          .run_id = r->run_id,
                          .cell = named->id,
-                         .round = round,
                          .size = map.size};
     memcpy(a->map, map.data, map.size);
     const bool is_late = g->plan.link_faults && !g->settled && draw_percent(g, LATE_PERCENT);
@@ -59,11 +57,11 @@ static void read_map(struct cell *c, const struct replica *r, const struct group
     world_at(&c->world, g->world.now_us + delay_us, (struct event){.run = on_answer, .data = a});
 }
 
-void given_up_read_maps(struct world *w, struct replica *r, uint32_t round)
+void given_up_read_maps(struct world *w, struct replica *r)
 {
     const struct group_map *map = lease_group_map(service_state(r->service));
     for (uint32_t i = 0; i < map->cells_count; i++) {
-        read_map((struct cell *)w, r, &map->cells[i], round);
+        read_map((struct cell *)w, r, &map->cells[i]);
     }
 }
 

@@ -16,6 +16,7 @@
  *     users.h     client processes on the real engine, and their calls
  *     ledger.h    the reference model: the one namespace that the cells together must equal
  *     txns.h      transactions, in one cell or in several
+ *     disasters.h runs without clients, in which cells are lost, restored and come back
  *     scaling.c   the measurement of throughput
  *     rounds.c    the measurements of cross-cell transactions
  */
@@ -67,7 +68,7 @@ struct group_plan {
     uint32_t magnification; /* For the first top-level name, or 0; see magnify.h. */
     struct plan_front front; /* Of each cell.  For its users all addresses lead there. */
     bool stewards;    /* Masters run their stewards, as if the cells trusted each other. */
-    bool measuring;   /* The run measures performance, and skips the ledger's checks. */
+    bool measuring;   /* The run skips the ledger's checks. */
 
     bool mover_faults; /* Movers are killed and stopped; orders are lost, late and repeated. */
     bool user_faults;  /* Clients are killed, stopped and cut off; connections break. */
@@ -152,6 +153,8 @@ struct group {
     struct users *users;
     struct cuts *cuts;
     struct ledger *ledger;
+    struct disasters *disasters;        /* NULL in other kinds of runs. */
+    struct cell *at_address[CELLS_MAX]; /* The cell that answers at the addresses of each letter. */
     uint32_t losses;  /* How many cells have been lost so far. */
     uint32_t masters; /* How many masterships have begun, in all cells together. */
     /* When the last fault that faults.c has injected into a cell or link ends. */
@@ -238,6 +241,9 @@ struct lease_state *cell_load_state(struct cell *c, const struct disk *d);
 
 void cell_crash_all(struct cell *c);
 
+/* Gives the cell the addresses with this index, where it replaces any other cell. */
+void cell_set_address(struct cell *c, uint32_t address);
+
 /* Returns the cell to which an address or a list of addresses belongs.  Also stores the
  * replica's index, unless `ret_replica` is NULL. */
 struct cell *cell_at(struct group *g, struct bytes address, uint32_t *ret_replica);
@@ -256,6 +262,13 @@ void cells_check(struct group *g);
 /* Call at the end of each slot.  Takes the cell's backup if one is due. */
 void restore_slot_done(struct cell *c);
 
+/* Replaces `ret_backup` by a backup of the cell's newest state. */
+void restore_back_up(const struct cell *c, struct disk *ret_backup);
+
+/* Makes the stopped cell a new one with this backup, and starts it.  `group_backup` is the id of
+ * the group backup that it belongs to, or 0. */
+void restore_from(struct cell *c, const struct disk *backup, uint64_t group_backup);
+
 /* Destroys the cell's data, if the group can survive that now.  Most lost cells are restored
  * later. */
 void restore_lose(struct cell *c);
@@ -271,7 +284,7 @@ const char *cuts_missing(struct group *g);
 /* -------------------------------------------------------------- given_up.c */
 
 /* Lets a master read the maps of the other cells. */
-void given_up_read_maps(struct world *w, struct replica *r, uint32_t round);
+void given_up_read_maps(struct world *w, struct replica *r);
 
 /* Call after each command that a cell has applied. */
 void given_up_applied(struct cell *c, const struct lease_command *command,
@@ -347,6 +360,13 @@ void movers_operate(struct group *g);
 void movers_run_goal(struct group *g, enum mover_goal_kind kind, const struct cell *cell);
 /* Like movers_run_goal(), for migrating one top-level name. */
 void movers_move(struct group *g, const char *top, const struct cell *to);
+
+/* Starts a mover with exactly this goal, which dies after it has sent `fatal_count` orders
+ * `fatal_step`, unless that count is 0.  The second function returns its last message, and NULL if
+ * it has succeeded. */
+void movers_launch(struct group *g, const struct mover_goal *goal, enum group_step fatal_step,
+                   uint32_t fatal_count);
+const char *movers_failure(const struct group *g);
 
 /* Creates the group if there is none; otherwise readmits a restored cell or removes a lost
  * one. */

@@ -58,6 +58,10 @@
 void group_run_seed(uint64_t seed, const struct run_options *options,
                     struct run_result *ret_result);
 
+/* The same for a group that loses cells; disasters.h lists its checks. */
+void disasters_run_seed(uint64_t seed, const struct run_options *options,
+                        struct run_result *ret_result);
+
 /* Prints the throughput of groups of several sizes.  Returns an exit status. */
 int scaling_run(bool tracing);
 

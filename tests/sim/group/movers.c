@@ -4,7 +4,7 @@
  * mover, the state machine that drives migrations and changes of the map, and sends each of its
  * orders to a cell over a new connection.
  */
-#include "tests/sim/group/group.h"
+#include "tests/sim/group/disasters.h"
 #include "tests/sim/group/users.h"
 
 enum {
@@ -225,7 +225,7 @@ static void finish(struct group *g, uint32_t who, const struct mover_action *act
     snprintf(p->text, sizeof p->text, "%s",
              action->outcome == MOVER_DONE ? "done" : action->text);
     world_trace(&g->world, WORLD_MOVER + who, "ends", "%s", p->text);
-    if (p->goal.lost && p->outcome == MOVER_DONE) {
+    if (p->goal.lost && p->outcome == MOVER_DONE && g->disasters == NULL) {
         sometimes(cell_given_up);
         cell_at(g, p->goal.endpoints, /* ret_replica= */ NULL)->fate = CELL_GIVEN_UP;
     }
@@ -272,6 +272,9 @@ static void proceed(struct group *g, uint32_t who)
             return;
         case MOVER_NOTE:
             world_trace(&g->world, WORLD_MOVER + who, "note", "%s", action->text);
+            if (g->disasters != NULL && strstr(action->text, "lock of the lost cell") != NULL) {
+                disasters_wait_begun(g);
+            }
             break;
         case MOVER_COPY_ACLS:
             p->copy_from = cell_at(g, action->source, /* ret_replica= */ NULL);
@@ -292,7 +295,8 @@ static void proceed(struct group *g, uint32_t who)
 static bool has_survivor(const struct group *g)
 {
     for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
-        if (c->fate == CELL_ALIVE && c->report.membership == GROUP_MEMBER) {
+        if (c->fate == CELL_ALIVE && c->report.membership == GROUP_MEMBER &&
+            !lease_group_is_leaving(c->state)) {
             return true;
         }
     }
@@ -312,8 +316,11 @@ static void launch(struct group *g, uint32_t who, struct mover_goal goal)
                 goal.has_weight ? (int)goal.weight : -1);
     sometimes_if(movers_running(g) != NULL, movers_overlap);
     p->goal = goal;
-    p->goal.no_survivor = !has_survivor(g);
+    p->goal.no_survivor = g->disasters != NULL ? goal.no_survivor : !has_survivor(g);
+    p->outcome = MOVER_CONTENDED;
+    snprintf(p->text, sizeof p->text, "killed");
     p->goal.discards_duplicates = true;
+    p->goal.wall_ms = g->world.now_us / WORLD_MS;
     p->mover = mover_create(&p->goal);
     assert(p->mover != NULL);
     proceed(g, who);
@@ -324,6 +331,7 @@ static struct mover_goal goal_of(struct group *g, enum mover_goal_kind kind, con
     struct mover_goal goal = {.kind = kind,
                               .entry = bytes_of_string(cells_any_member(g)->endpoints),
                               .timeout_ms = GOAL_TIMEOUT_MS,
+                              .lost_ms = CLOSED_MS,
                               .bind_ms = BIND_MS};
     if (kind == MOVER_CREATE) {
         goal.group_name = bytes_of_string(GROUP_NAME);
@@ -335,8 +343,6 @@ static struct mover_goal goal_of(struct group *g, enum mover_goal_kind kind, con
     }
     if (kind == MOVER_REMOVE && c != NULL && c->fate != CELL_ALIVE) {
         goal.lost = true;
-        goal.lost_ms = CLOSED_MS;
-        goal.revision_floor = mover_revision_floor(g->world.now_us / WORLD_MS);
     }
     large_allow(g, &goal);
     return goal;
@@ -366,6 +372,21 @@ static void run_goal(struct group *g, struct mover_goal goal)
 void movers_run_goal(struct group *g, enum mover_goal_kind kind, const struct cell *cell)
 {
     run_goal(g, goal_of(g, kind, cell));
+}
+
+void movers_launch(struct group *g, const struct mover_goal *goal, enum group_step fatal_step,
+                   uint32_t fatal_count)
+{
+    struct mover_process *p = &g->movers->all[0];
+    p->fatal_step = fatal_step;
+    p->fatal_count = fatal_count;
+    launch(g, /* who= */ 0, *goal);
+}
+
+const char *movers_failure(const struct group *g)
+{
+    const struct mover_process *p = &g->movers->all[0];
+    return p->outcome == MOVER_DONE ? NULL : p->text;
 }
 
 void movers_move(struct group *g, const char *top, const struct cell *to)

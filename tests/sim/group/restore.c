@@ -2,13 +2,14 @@
  *
  * Takes backups of cells, loses cells, and restores them as `lockd restore` does.
  */
+#include "lease/group/backup.h"
+#include "paxos/base/min_max.h"
 #include "tests/sim/cell/net.h"
 #include "tests/sim/disk/disk_internal.h"
 #include "tests/sim/group/group.h"
 #include "tests/sim/group/ledger.h"
 
 enum {
-    REVISION_BITS = 21, /* As in lockd/boot/recover.c. */
     RESTORED_PERCENT = 70,
     /* The percentage of restores that use the cell's newest state instead of an older
      * backup. */
@@ -32,12 +33,17 @@ static void store_state(const struct lease_state *l, struct disk *d)
     d->log_base = position.slot + 1;
 }
 
+void restore_back_up(const struct cell *c, struct disk *ret_backup)
+{
+    disk_copy_free(ret_backup);
+    store_state(c->state, ret_backup);
+}
+
 void restore_slot_done(struct cell *c)
 {
     if (c->backup_due && c->report.membership == GROUP_MEMBER) {
         c->backup_due = false;
-        disk_copy_free(&c->backup);
-        store_state(c->state, &c->backup);
+        restore_back_up(c, &c->backup);
         /* Checks that a backup can be loaded at any step of a migration. */
         lease_free(cell_load_state(c, &c->backup));
     }
@@ -68,21 +74,31 @@ static void make_stores(struct cell *c, uint64_t round)
     }
 }
 
-static void on_restore(struct world *w, const struct event *event)
+void restore_from(struct cell *c, const struct disk *backup, uint64_t group_backup)
 {
-    struct cell *c = &group_of(w)->cells[event->a];
-    const uint64_t round = (lease_position(c->state).epoch >> 16) + 1;
-    struct lease_state *l = cell_load_state(c, &c->backup);
-    lease_convert_to_new_cell(l, w->now_us / WORLD_SECOND << REVISION_BITS,
+    struct world *w = &c->group->world;
+    struct lease_state *l = cell_load_state(c, backup);
+    const uint64_t round =
+        (max_of(lease_position(c->state).epoch, lease_position(l).epoch) >> 16) + 1;
+    if (group_backup != 0) {
+        lease_group_detach(l, group_backup, w->now_us / WORLD_MS);
+    }
+    lease_convert_to_new_cell(l, lease_restore_floor(l, w->now_us / WORLD_MS),
                               round << 16 | UINT16_MAX, CLOSED_MS);
     lease_check(l);
     c->id = rng_next(&w->chance) | 1;
-    c->fate = CELL_ALIVE;
-    world_trace(&c->world, WORLD_ITSELF, "restore", "from slot %" PRIu64 " as %016" PRIx64,
-                c->backup.applied_slot, c->id);
-    disk_copy_free(&c->backup);
+    world_trace(&c->world, WORLD_ITSELF, "restore", "%s from slot %" PRIu64 " as %016" PRIx64,
+                c->name, backup->applied_slot, c->id);
     cell_set_state(c, l);
     make_stores(c, round);
+}
+
+static void on_restore(struct world *w, const struct event *event)
+{
+    struct cell *c = &group_of(w)->cells[event->a];
+    c->fate = CELL_ALIVE;
+    restore_from(c, &c->backup, /* group_backup= */ 0);
+    disk_copy_free(&c->backup);
     ledger_cell_restored(c);
 }
 

@@ -112,21 +112,18 @@ static void on_hang_up(struct world *w, const struct event *event)
 
 static void send_call(void *context, const struct steward_call *call)
 {
-    static const char map_file[] = "/ls/local/" GROUP_FILE;
     struct host *h = context;
     struct group *g = h->cell->group;
     struct stewards *all = g->stewards;
     struct cell *to = cell_at(g, call->to.endpoints, /* ret_replica= */ NULL);
     const struct replica *master = replica_master(&to->world);
-    if (master == NULL || relays_lose(h->cell, to)) {
+    if (master == NULL || to->id != call->to.id || relays_lose(h->cell, to)) {
         return;
     }
-    const bool reads_map = call->method == OP_NODE_GET;
     const struct wire_request request = {
         .method = call->method,
         .id = text_of_string("1"),
-        .name = {reads_map ? map_file : NULL, reads_map ? sizeof map_file - 1 : 0},
-        .has_content = !reads_map,
+        .has_content = true,
         .content = {(const char *)call->order.data, call->order.size},
         .if_generation = WIRE_ANY,
         .if_instance = WIRE_ANY};
@@ -224,43 +221,6 @@ static bool needs_operator(const struct group *g)
     return false;
 }
 
-/* Returns a hash of the text of the cell's map, or of the map with which it is sealed. */
-static uint64_t map_hash(const struct cell *c, bool next)
-{
-    static uint8_t answer[GROUP_MESSAGE_MAX];
-    struct writer w = writer_over(answer, sizeof answer);
-    struct group_report report;
-    lease_group_query(c->state, c->id, &(struct group_order){.step = GROUP_MAPS, .maps.next = next},
-                      &w);
-    const bool is_decoded = group_report_decode(bytes_of(answer, w.size), &report);
-    assert(is_decoded);
-    return group_hash(report.map);
-}
-
-/* Returns true if any cell uses the map that `sealed` is waiting for, or a newer one. */
-static bool is_overtaken(const struct group *g, const struct cell *sealed)
-{
-    for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
-        if (c->fate == CELL_ALIVE &&
-            (c->report.epoch > sealed->report.sealed_epoch ||
-             (c->report.epoch == sealed->report.sealed_epoch &&
-              map_hash(c, /* next= */ false) == map_hash(sealed, /* next= */ true)))) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Two movers can leave a removed cell sealed for a change that no member has begun.  The cell
- * stores no name, and has no newer map with which it could end that change.  A later change that
- * happens to have the same epoch doesn't help. */
-static bool has_left_with_newer_seal(const struct group *g, const struct cell *c)
-{
-    const struct group_map *map = cells_map(g);
-    return map != NULL && group_cell_by_id(map, c->id) == NULL && c->report.names_count == 0 &&
-           c->report.membership == GROUP_MEMBER && !is_overtaken(g, c);
-}
-
 const char *stewards_unfinished(struct group *g)
 {
     if (!g->plan.stewards || needs_operator(g)) {
@@ -271,7 +231,7 @@ const char *stewards_unfinished(struct group *g)
         if (c->fate != CELL_ALIVE) {
             continue;
         }
-        if (report->seal != 0 && !has_left_with_newer_seal(g, c)) {
+        if (report->seal != 0) {
             return "no master has ended a change of the map";
         }
         if (report->outgoing.phase != GROUP_IDLE || report->incoming.phase != GROUP_IDLE) {

@@ -343,7 +343,7 @@ void run_world(uint64_t seed, bool tracing, const struct play *play,
 void run_seed(uint64_t seed, const struct run_options *options, struct run_result *ret_result)
 {
     if (options->group) {
-        group_run_seed(seed, options, ret_result);
+        (options->disasters ? disasters_run_seed : group_run_seed)(seed, options, ret_result);
         return;
     }
     if (options->piles_percent > 0) {

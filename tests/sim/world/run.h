@@ -25,6 +25,7 @@ struct run_options {
     enum plan_profile profile;
     bool full; /* Use real stores. */
     bool group; /* Simulate a group of cells. */
+    bool disasters; /* With `group`: simulate recoveries instead of clients. */
     bool zookeeper; /* Simulate ZooKeeper's clients. */
     uint32_t piles_percent; /* Not 0: end piles of this share of their usual size. */
     bool tracing;

@@ -82,7 +82,7 @@ struct world_hooks {
     void (*reply)(struct world *w, struct replica *r, const struct service_reply *reply);
     void (*event)(struct world *w, struct replica *r, const struct service_event *event);
     void (*relay)(struct world *w, struct replica *r, const struct service_relay *relay);
-    void (*read_maps)(struct world *w, struct replica *r, uint32_t round);
+    void (*read_maps)(struct world *w, struct replica *r);
     void (*zookeeper)(struct world *w, struct replica *r, const struct zookeeper_output *output);
     /* Called before and after each turn of a replica.  The second returns when to take the next. */
     void (*before_turn)(struct world *w, struct replica *r);

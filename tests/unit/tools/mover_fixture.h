@@ -18,6 +18,8 @@
 enum { A, B, C, D, CELLS };
 enum { NAME_SIZE = 16, NOTES_SIZE = 4096, WATCHED_MAX = 16, ACTIONS_MAX = 2000000 };
 
+#define WALL_MS UINT64_C(1800000000000) /* The Unix time at which a world begins. */
+
 static const char *const cell_names[CELLS] = {"a", "b", "c", "d"};
 
 struct cell {
@@ -25,6 +27,7 @@ struct cell {
     struct lease_state *l;
     uint64_t id;
     bool down;
+    bool has_no_marks; /* The cell is below PAXOS_LEVEL_STEPS. */
 };
 
 struct world {
@@ -107,6 +110,11 @@ static inline struct group_report tell(struct cell *cell, const struct group_ord
     }
     struct group_report report;
     assert_true(group_report_decode(bytes_of(answer, out.size), &report));
+    if (order->step == GROUP_LOOK && !cell->has_no_marks) {
+        const struct group_recovery recovery = lease_group_recovery(cell->l);
+        group_recovery_encode(&recovery, &in);
+        report.recovery = bytes_of(encoded, in.size);
+    }
     return report;
 }
 
@@ -184,6 +192,7 @@ enum { KILLED = -1 };
 /* Returns the outcome, or KILLED if the mover hasn't ended after this many orders. */
 static inline int run_for(struct world *w, struct mover_goal goal, uint64_t orders)
 {
+    goal.wall_ms = WALL_MS + w->now_ms;
     struct mover *m = mover_create(&goal);
     assert_non_null(m);
     const uint64_t last = w->orders + orders;

@@ -10,7 +10,7 @@
 
 enum { NAMES = 10 };
 
-#define FLOOR (UINT64_C(1) << 50)
+#define FLOOR group_line(WALL_MS)
 
 /* Each story leaves the world ready for its goal. */
 static inline struct mover_goal create_story(struct world *w)
@@ -65,7 +65,6 @@ static inline struct mover_goal lost_story(struct world *w)
     w->cells[A].down = true;
     goal = through(B, removing(w, A));
     goal.lost = true;
-    goal.revision_floor = FLOOR;
     return goal;
 }
 
@@ -82,8 +81,7 @@ static inline struct mover_goal finishing(struct world *w, unsigned cell)
 {
     struct mover_goal goal = {.kind = MOVER_FINISH,
                               .entry = text(cell_names[cell]),
-                              .id = w->cells[cell].id,
-                              .revision_floor = FLOOR};
+                              .id = w->cells[cell].id};
     for (struct cell *other = w->cells; other < w->cells + CELLS; other++) {
         const struct group_report report = look(other);
         if (!other->down && report.seal != 0 && report.sealed_epoch > goal.finish.change) {
@@ -101,6 +99,7 @@ static inline struct mover_goal finishing(struct world *w, unsigned cell)
 static inline void die_after(struct world *w, struct mover_goal goal, enum group_step step,
                              uint64_t count)
 {
+    goal.wall_ms = WALL_MS + w->now_ms;
     struct mover *m = mover_create(&goal);
     for (const uint64_t last = w->steps[step] + count; w->steps[step] < last;) {
         assert_null(act(w, m, UINT64_MAX));

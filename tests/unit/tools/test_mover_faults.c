@@ -27,7 +27,7 @@ static void test_repeating_finishes_after_any_order(void **state)
             outcome = run_for(&w, goal, orders);
             finish(&w, goal);
             assert_balanced(&w, stories[i].member, stories[i].cells);
-            assert_true(look(&w.cells[B]).highest > goal.revision_floor || !goal.lost);
+            assert_true(look(&w.cells[B]).highest > FLOOR || !goal.lost);
             world_end(&w);
         }
         assert_int_equal(outcome, MOVER_DONE);
@@ -185,7 +185,6 @@ static void test_one_cell_restored_and_another_lost(void **state)
     const struct bytes also_lost = text("c");
     goal.lost_cells = &also_lost;
     goal.lost_count = 1;
-    goal.revision_floor = FLOOR;
     expect(&w, goal, MOVER_DONE, "waiting for the locks of b");
     assert_non_null(strstr(w.notes, "lock of the lost cell"));
     assert_true(look(&w.cells[A]).highest > FLOOR);

@@ -35,6 +35,11 @@ static void test_a_master_finishes_after_any_order(void **state)
             outcome = run_for(&w, goal, orders);
             if (w.steps[GROUP_SEAL] > seals) {
                 withdraw_all(&w);
+                /* Only the operator can finish a recovery that hasn't sealed all survivors. */
+                if (w.steps[GROUP_MARK] > 0 && w.steps[GROUP_SEAL] == seals + 1) {
+                    expect(&w, finishing(&w, master), MOVER_REFUSED, "only an operator");
+                    succeed(&w, goal);
+                }
                 succeed(&w, finishing(&w, master));
                 assert_int_equal(w.totals.moved, 0);
                 assert_quiet(&w, master, lease_group_map(w.cells[master].l)->cells_count);

@@ -114,7 +114,6 @@ static void test_lost_coordinators_hold_up_no_change(void **state)
     w.cells[C].down = true;
     struct mover_goal goal = removing(&w, B);
     goal.lost = true;
-    goal.revision_floor = 1 << 30;
     const struct bytes also_lost = text("c");
     goal.lost_cells = &also_lost;
     goal.lost_count = 1;

@@ -132,7 +132,7 @@ static void find_master_and_duplicates(struct cell_status *s, const struct cell 
     for (size_t i = 0; i < s->count; i++) {
         struct view *view = &s->views[i];
         view->duplicate = view->answered && is_duplicate(s, i);
-        if (view->answered && view->status->serving && is_of_given_cell(s, cell, i) &&
+        if (view->answered && wire_is_master(view->status) && is_of_given_cell(s, cell, i) &&
             (s->master == NULL || view->status->epoch > s->master->epoch)) {
             s->master = view->status;
             s->master_endpoint = i;
@@ -219,7 +219,7 @@ static void forward_relay(struct cell *cell, size_t relay, uint64_t deadline_ms,
     }
     cell_set_forwarded(cell, relay, /* forwarded= */ true);
     const enum cell_outcome outcome = cell_call(cell, relay, &status_request, deadline_ms, &reply);
-    if (store(&forwarded, cell, relay, outcome) && forwarded.status->serving) {
+    if (store(&forwarded, cell, relay, outcome) && wire_is_master(forwarded.status)) {
         free_view(view);
         *view = forwarded;
         find_master_and_duplicates(s, cell);
@@ -336,7 +336,7 @@ static bool ask_master_again(struct cell *cell, uint64_t timeout_ms, struct cell
     const bool serves =
         store(view, cell, s->master_endpoint,
               cell_call(cell, s->master_endpoint, &status_request, deadline_ms, &reply)) &&
-        view->status->serving;
+        wire_is_master(view->status);
     s->master = view->status;
     return serves;
 }

@@ -202,11 +202,11 @@ static const struct view *choose_view(struct cell_status *status, uint64_t id)
         if (view->answered &&
             (best == NULL || (id_of(view->status) == id &&
                               (id_of(best->status) != id ||
-                               (view->status->serving && !best->status->serving))))) {
+                               (wire_is_master(view->status) && !wire_is_master(best->status)))))) {
             best = view;
         }
     }
-    status->master = best != NULL && best->status->serving ? best->status : NULL;
+    status->master = best != NULL && wire_is_master(best->status) ? best->status : NULL;
     status->master_endpoint = best != NULL ? (size_t)(best - status->views) : 0;
     return best;
 }

@@ -235,6 +235,11 @@ static enum exit_code print_json(struct admin_request *a, const struct health *h
 
 /* ------------------------------------------------------------------- command */
 
+static bool is_serving(const struct cell_status *s)
+{
+    return s->master != NULL && s->master->serving;
+}
+
 static enum exit_code show(struct admin_request *a)
 {
     const struct lockctl *ctl = a->ctl;
@@ -262,9 +267,11 @@ static enum exit_code show(struct admin_request *a)
                     s->master == NULL ? "no master has answered; " : "", health.summary);
     } else if (s->master == NULL) {
         print_error(ctl, /* name= */ NULL, "no master is serving at any of these endpoints");
+    } else if (!is_serving(s)) {
+        print_error(ctl, /* name= */ NULL, "%s; see lockctl health", health.summary);
     }
     health_free(&health);
-    return s->master == NULL ? EXIT_UNAVAILABLE : code;
+    return !is_serving(s) ? EXIT_UNAVAILABLE : code;
 }
 
 /* Requests the status repeatedly, until a master serves or `wait_ms` have passed. */
@@ -273,7 +280,7 @@ static void wait_for_master(struct admin_request *a, uint64_t wait_ms)
     const uint64_t deadline_ms = clock_now_ms() + wait_ms;
     for (;;) {
         cell_status_take(a->cell, clock_now_ms() + a->ctl->timeout_ms, &a->cell_status);
-        if (a->cell_status.master != NULL || clock_now_ms() >= deadline_ms) {
+        if (is_serving(&a->cell_status) || clock_now_ms() >= deadline_ms) {
             return;
         }
         cell_status_free(&a->cell_status);

@@ -6,25 +6,25 @@
 
 enum { HOLDER = 11, BYSTANDER = 12 };
 
-static uint32_t last_round;
+static bool has_read;
 static struct bytes map_of_both; /* A newer map with both cells. */
 
-static void note_round(void *context, uint32_t index, const struct service_output *output)
+static void note_read(void *context, uint32_t index, const struct service_output *output)
 {
     (void)context;
     (void)index;
-    last_round = output->map_round != 0 ? output->map_round : last_round;
+    has_read = has_read || output->reads_maps;
 }
 
-/* A group whose cell east has the directory d, and is watched for its reads of maps. */
+/* A group whose cell east has the directory d, and reads the other cell's map. */
 static struct pair watched_group(uint32_t replicas)
 {
     struct pair p = group_start(replicas);
-    p.east->look = note_round;
+    p.east->look = note_read;
     map_of_both = seal_of(&p, "").seal.map;
-    last_round = 0;
+    has_read = false;
     pass(p.east, SERVICE_MAP_READ_MS);
-    assert_int_not_equal(last_round, 0);
+    assert_true(has_read);
     return p;
 }
 
@@ -37,9 +37,9 @@ static struct bytes map_of_west(const struct pair *p, const char *group, unsigne
     return word(text);
 }
 
-static void west_answers(const struct pair *p, uint32_t master, uint32_t round, struct bytes map)
+static void west_answers(const struct pair *p, uint32_t master, struct bytes map)
 {
-    service_map_read(p->east->replica[master].s, p->east->now_ms, id_of(p->west), round, map);
+    service_map_read(p->east->replica[master].s, p->east->now_ms, id_of(p->west), map);
     p->east->replica[master].more = true;
 }
 
@@ -57,22 +57,6 @@ static void assert_serves(const struct pair *p, uint32_t index)
     assert_int_equal(read_at(p, index)->outcome, SERVICE_DONE);
 }
 
-static void assert_holds_back(const struct pair *p, uint32_t index)
-{
-    assert_int_equal(read_at(p, index)->outcome, SERVICE_NOT_MASTER);
-    assert_false(status_of(p->east, index).paxos.serving);
-}
-
-/* Restarts east's only replica, and waits until it asks for maps. */
-static void restart(const struct pair *p)
-{
-    replica_stop(&p->east->replica[0]);
-    replica_start(p->east, 0);
-    for (last_round = 0; last_round == 0;) {
-        pass(p->east, 1);
-    }
-}
-
 static void a_newer_map_without_the_cell_ends_its_service_for_good(void **state)
 {
     (void)state;
@@ -82,7 +66,8 @@ static void a_newer_map_without_the_cell_ends_its_service_for_good(void **state)
     const struct service_request lock = acquire_of(3, HOLDER, "/ls/g/d/f");
     assert_int_equal(execute(p.east, &lock)->reply.outcome, SERVICE_DONE);
 
-    west_answers(&p, 0, last_round, map_of_west(&p, "g", 2));
+    west_answers(&p, 0, map_of_west(&p, "g", 2));
+    assert_int_equal(service_gate(p.east->replica[0].s, p.east->now_ms), SERVICE_WAITING);
     keepalive(p.east, 0, 4, HOLDER);
     settle(p.east);
     assert_int_equal(outcome_of(p.east, 4), SERVICE_NOT_MASTER);
@@ -103,6 +88,7 @@ static void a_newer_map_without_the_cell_ends_its_service_for_good(void **state)
     replica_start(p.east, 0);
     assert_int_equal(read_at(&p, await_master(p.east))->rc, LEASE_MOVED);
     assert_true(status_of(p.east, 0).report.group_given_up);
+    assert_int_equal(service_gate(p.east->replica[0].s, p.east->now_ms), SERVICE_GIVEN_UP);
     assert_int_equal(look(p.east).names_count, 1);
     pair_free(&p);
 }
@@ -111,10 +97,10 @@ static void other_maps_change_nothing(void **state)
 {
     (void)state;
     struct pair p = watched_group(1);
-    west_answers(&p, 0, last_round, map_of_west(&p, "g", 1));
-    west_answers(&p, 0, last_round, map_of_west(&p, "another", 2));
-    west_answers(&p, 0, last_round, map_of_both);
-    west_answers(&p, 0, last_round, word("group g\nepoch 2\n"));
+    west_answers(&p, 0, map_of_west(&p, "g", 1));
+    west_answers(&p, 0, map_of_west(&p, "another", 2));
+    west_answers(&p, 0, map_of_both);
+    west_answers(&p, 0, word("group g\nepoch 2\n"));
     assert_serves(&p, 0);
     pair_free(&p);
 }
@@ -128,10 +114,11 @@ static void a_cell_that_leaves_in_order_is_not_given_up(void **state)
     struct group_order seal = seal_of(&p, "");
     seal.seal.map = map_of_west(&p, "g", 2);
     order(p.east, seal);
-    west_answers(&p, 0, last_round, map_of_west(&p, "g", 2));
+    west_answers(&p, 0, map_of_west(&p, "g", 2));
     settle(p.east);
     open_cell(&p, p.east);
     assert_int_equal(look(p.east).membership, GROUP_FORMER);
+    assert_int_equal(service_gate(p.east->replica[0].s, p.east->now_ms), SERVICE_SERVING);
     pair_free(&p);
 }
 
@@ -148,112 +135,6 @@ static void no_client_can_send_the_order(void **state)
     pair_free(&p);
 }
 
-static void after_a_start_the_master_serves_when_all_have_answered(void **state)
-{
-    (void)state;
-    struct pair p = watched_group(1);
-    restart(&p);
-    assert_holds_back(&p, 0);
-    struct service_request stale = about(OP_NODE_GET, "/ls/g/" GROUP_FILE);
-    stale.level = SERVICE_STALE;
-    submit(p.east, 0, &stale);
-    settle(p.east);
-    assert_int_equal(outcome_of(p.east, stale.tag), SERVICE_DONE);
-
-    west_answers(&p, 0, last_round, map_of_both);
-    assert_serves(&p, 0);
-    pair_free(&p);
-}
-
-static void after_a_start_the_master_waits_for_the_acls_but_not_forever(void **state)
-{
-    (void)state;
-    struct pair p = watched_group(1);
-    for (int copied = 0; copied < 2; copied++) {
-        restart(&p);
-        service_set_acls_in_doubt(p.east->replica[0].s, p.east->now_ms, true);
-        west_answers(&p, 0, last_round, map_of_both);
-        assert_holds_back(&p, 0);
-        if (copied) {
-            service_set_acls_in_doubt(p.east->replica[0].s, p.east->now_ms, false);
-        } else {
-            pass(p.east, SERVICE_MAP_READ_MS);
-        }
-        assert_serves(&p, 0);
-    }
-    pair_free(&p);
-}
-
-static void a_silent_cell_delays_the_start_and_costs_no_session(void **state)
-{
-    (void)state;
-    struct pair p = watched_group(1);
-    struct service_request brief = request_of(OP_SESSION_OPEN, 1, HOLDER);
-    brief.lease_ms = LEASE_SESSION_MS_MIN;
-    assert_int_equal(execute(p.east, &brief)->reply.outcome, SERVICE_DONE);
-    restart(&p);
-    pass(p.east, SERVICE_MAP_READ_MS - 10);
-    assert_holds_back(&p, 0);
-    pass(p.east, LEASE_SESSION_MS_MIN / 2);
-    assert_serves(&p, 0);
-    assert_true(session_exists(p.east, 0, HOLDER));
-    pair_free(&p);
-}
-
-static void after_a_long_pause_only_new_answers_count(void **state)
-{
-    (void)state;
-    struct pair p = watched_group(1);
-    const uint32_t before = last_round;
-    p.east->now_ms += SERVICE_OUTAGE_MS;
-    assert_holds_back(&p, 0);
-    pass(p.east, SERVICE_MAP_READ_MS / 2);
-    west_answers(&p, 0, before, map_of_both);
-    assert_holds_back(&p, 0);
-    west_answers(&p, 0, last_round, map_of_both);
-    assert_serves(&p, 0);
-    pair_free(&p);
-}
-
-static void a_fail_over_does_not_wait(void **state)
-{
-    (void)state;
-    struct pair p = watched_group(3);
-    const uint32_t master = await_master(p.east), next = (master + 1) % 3, last = (master + 2) % 3;
-    replica_stop(&p.east->replica[next]);
-    replica_start(p.east, next);
-    replica_stop(&p.east->replica[last]);
-    replica_start(p.east, last);
-    pass(p.east, 3 * SERVICE_MAP_READ_MS);
-    replica_stop(&p.east->replica[master]);
-    for (last_round = 0; last_round == 0;) {
-        pass(p.east, 1);
-    }
-    assert_true(status_of(p.east, next).paxos.serving || status_of(p.east, last).paxos.serving);
-    pair_free(&p);
-}
-
-static void rare_heartbeats_are_no_outage_and_leave_the_map_readable(void **state)
-{
-    (void)state;
-    struct pair p = watched_group(1);
-    p.east->heartbeat_ms = 3 * SERVICE_OUTAGE_MS;
-    replica_stop(&p.east->replica[0]);
-    replica_start(p.east, 0);
-    for (last_round = 0; last_round == 0;) {
-        pass(p.east, 100);
-    }
-    pass(p.east, 2 * SERVICE_OUTAGE_MS);
-    struct service_request map = about(OP_NODE_GET, "/ls/g/" GROUP_FILE);
-    map.level = SERVICE_STALE;
-    map.max_age_ms = SERVICE_MAP_READ_MS;
-    submit(p.east, 0, &map);
-    settle(p.east);
-    assert_int_equal(outcome_of(p.east, map.tag), SERVICE_DONE);
-    assert_serves(&p, 0);
-    pair_free(&p);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -261,12 +142,6 @@ int main(void)
         cmocka_unit_test(other_maps_change_nothing),
         cmocka_unit_test(a_cell_that_leaves_in_order_is_not_given_up),
         cmocka_unit_test(no_client_can_send_the_order),
-        cmocka_unit_test(after_a_start_the_master_serves_when_all_have_answered),
-        cmocka_unit_test(after_a_start_the_master_waits_for_the_acls_but_not_forever),
-        cmocka_unit_test(a_silent_cell_delays_the_start_and_costs_no_session),
-        cmocka_unit_test(after_a_long_pause_only_new_answers_count),
-        cmocka_unit_test(a_fail_over_does_not_wait),
-        cmocka_unit_test(rare_heartbeats_are_no_outage_and_leave_the_map_readable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -416,7 +416,7 @@ static void a_coordinator_that_was_given_up_commits_nothing(void **state)
     char map[128];
     snprintf(map, sizeof map, "group g\nepoch 9\ncell west %016llx 1 w:1\n",
              (unsigned long long)id_of(s->west));
-    service_map_read(s->east->replica[0].s, s->east->now_ms, id_of(s->west), 1, word(map));
+    service_map_read(s->east->replica[0].s, s->east->now_ms, id_of(s->west), word(map));
     s->east->replica[0].more = true;
     settle(s->east);
     assert_int_equal(reserved_in(s->east), 0);

@@ -36,9 +36,15 @@ void steward_call(struct steward *s, struct call *call, const struct group_cell 
                   const struct group_order *order, call_ended *ended)
 {
     char text[MAP_MAX];
-    assert_int_equal(to->id == OWN_CELL, order != NULL);
-    if (order == NULL) {
-        ended(s, call, print_map(epoch_in_force, text));
+    assert_int_equal(to->id != OWN_CELL, group_is_question(order));
+    if (group_is_question(order)) {
+        uint8_t room[LEASE_GROUP_REPORT_MAX];
+        struct writer w = writer_over(room, sizeof room);
+        group_report_encode(&(struct group_report){.cell = to->id,
+                                                   .epoch = epoch_in_force,
+                                                   .map = print_map(epoch_in_force, text)},
+                            &w);
+        ended(s, call, bytes_of(room, w.size));
     } else if (order->step == GROUP_SEAL) {
         seal(order->seal.known_epoch);
     } else {
@@ -53,6 +59,7 @@ static void run_for(int ms)
     for (; ms > 0; ms -= STEWARD_TICK_MS) {
         steward.now_ms += STEWARD_TICK_MS;
         stalls_tick(&steward);
+        questions_tick(&steward);
     }
 }
 

@@ -209,7 +209,9 @@ static enum exit_code run(struct drive *d, const struct mover_goal *goal)
 enum exit_code drive_mover(struct remotes *all, const struct mover_goal *goal)
 {
     struct drive *d = calloc(1, sizeof *d);
-    struct mover *mover = mover_create(goal);
+    struct mover_goal timed = *goal;
+    timed.wall_ms = clock_us(CLOCK_REALTIME) / 1000;
+    struct mover *mover = mover_create(&timed);
     enum exit_code code = EXIT_OTHER;
     if (d == NULL || mover == NULL) {
         print_error(all->ctl, /* name= */ NULL, "out of memory");

@@ -12,6 +12,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+/* The line of the year 2070.  A typing error must not use up all fencing tokens. */
+#define ABOVE_MAX (UINT64_C(3) << 51)
+
 struct group_command {
     const struct lockctl *ctl;
     bool removes_pin;
@@ -38,6 +41,23 @@ static bool take_weight(const struct option_input *in)
     return c->goal.has_weight;
 }
 
+static bool take_above(const struct option_input *in)
+{
+    struct group_command *c = in->target;
+    return take_number(in, &c->goal.above);
+}
+
+static bool take_given_up(const struct option_input *in)
+{
+    struct group_command *c = in->target;
+    if (c->goal.lost_count == GROUP_CELLS_MAX - 1) {
+        usage_error(in->ctl, "a group has at most %d cells", GROUP_CELLS_MAX);
+        return false;
+    }
+    c->lost_cells[c->goal.lost_count++] = bytes_of_text(in->argument);
+    return true;
+}
+
 static const struct option_row group_options[] = {
     {"advertise", .argument = "ENDPOINTS", SETS_TEXT(struct group_command, advertise),
      .verbs = {"create", "add"},
@@ -59,6 +79,13 @@ static const struct option_row group_options[] = {
      .verbs = {"add", "remove"},
      .help = "all cells of the group are restored or lost, including those that joined after "
              "the backups"},
+    {"give-up", .argument = "CELL", .take = take_given_up, .rank = 1, .verbs = {"add"},
+     .help = "also give up CELL, which is lost and has no backup, as remove --lost would; may be "
+             "repeated"},
+    {"above", .argument = "TOKEN", .take = take_above, .max = ABOVE_MAX, .rank = 1,
+     .verbs = {"add", "remove"},
+     .help = "when cells are readmitted or given up, also raise all fencing tokens above TOKEN; "
+             "needed only if lockctl health has asked for it"},
     {"remove", SETS_FLAG(struct group_command, removes_pin), .verbs = {"pin"},
      .help = "remove the pin, and move NAME to its default cell"},
     {"max-pause", .argument = "D", SETS_DURATION(struct group_command, goal.freeze_ms), .min = 1,
@@ -306,6 +333,12 @@ static enum exit_code show(struct group_command *c)
     return drive(c, MOVER_SHOW);
 }
 
+static enum exit_code confirm(struct group_command *c)
+{
+    struct remote *r = find(c, "--endpoints", c->ctl->endpoints);
+    return r == NULL ? EXIT_USAGE : confirm_cell(c->ctl, r);
+}
+
 static const struct group_verb {
     const char *name;
     enum exit_code (*run)(struct group_command *c);
@@ -318,6 +351,7 @@ static const struct group_verb {
     {"move", move, 0, 2, "NAME CELL or nothing is"},
     {"pin", pin, 1, 2, "NAME CELL or --remove NAME is"},
     {"show", show, 0, 1, "at most one NAME is"},
+    {"confirm", confirm, 0, 0, "--endpoints selects the cell, so nothing is"},
 };
 
 static enum exit_code refuse_verb(const struct lockctl *ctl, const char *typed)
@@ -363,7 +397,6 @@ static enum exit_code run(struct group_command *c, const struct group_verb *verb
     c->goal.lost_cells = c->lost_cells;
     c->goal.restored_cells = c->restored_cells;
     c->goal.timeout_ms = (uint32_t)c->ctl->timeout_ms;
-    c->goal.revision_floor = mover_revision_floor(clock_us(CLOCK_REALTIME) / 1000);
     const enum exit_code code = verb->run(c);
     remotes_end(&c->all);
     return code;
@@ -415,7 +448,10 @@ const struct command group_command = {
                .help = "make CELL the default cell of NAME, and move NAME there"},
               {.verb = "show", .operands = "[NAME]",
                .help = "print the cells and any pending work; with NAME, print its current and "
-                       "its default cell"}},
+                       "its default cell"},
+              {.verb = "confirm", .operands = "",
+               .help = "let the cell of --endpoints serve again after a restart, although it "
+                       "can't ask the other cells; only if nobody has removed or replaced it"}},
     .summary = "Shard one namespace over several cells, and move names among them.",
     .text = "Each top-level name is stored in one cell, together with everything below it.\n"
             "Its locks, handles and watches move with it. --endpoints may name any cell of\n"

@@ -39,4 +39,7 @@ void znodes_left_warn(const struct znodes_left *left, const struct lockctl *ctl,
 void show_group(struct remotes *all, const struct mover *m);
 void show_name(const struct lockctl *ctl, const struct mover *m, struct bytes name);
 
+/* Runs `lockctl group confirm` for the cell `r`. */
+enum exit_code confirm_cell(const struct lockctl *ctl, struct remote *r);
+
 #endif

@@ -12,12 +12,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum state { UP, SEALED, JOINING, DOWN, RESTORED, REPLACED, UNKNOWN };
+enum state { UP, SEALED, JOINING, DOWN, RESTORED, REPLACED, UNKNOWN, WAITING };
 
 static const char *const state_texts[] = {
     [UP] = "up",     [SEALED] = "sealed",     [JOINING] = "joining",
     [DOWN] = "down", [RESTORED] = "restored", [REPLACED] = "replaced",
-    [UNKNOWN] = "unknown"};
+    [UNKNOWN] = "unknown", [WAITING] = "waiting"};
 
 struct row {
     const struct group_cell *entry; /* The cell's entry in the shard map. */
@@ -56,7 +56,7 @@ static enum state state_of(const struct mover_cell *cell)
     if (cell->report.membership != GROUP_MEMBER) {
         return JOINING;
     }
-    return cell->report.seal != 0 ? SEALED : UP;
+    return cell->is_waiting ? WAITING : cell->report.seal != 0 ? SEALED : UP;
 }
 
 static bool serves(const struct row *row)
@@ -181,7 +181,16 @@ static void advise_on_cell(const struct group_view *v, const struct row *row)
             row->state == DOWN ? "doesn't answer" : "has a different cell at its endpoints",
             SHOWN(name));
     } else if (row->state == RESTORED) {
-        advise(v, "%.*s was restored, and serves nothing until you run: lockctl group add %.*s",
+        /* A single address may be a load balancer's, which the map would otherwise lose. */
+        const bool is_one = memchr(endpoints.data, ',', endpoints.size) == NULL;
+        advise(v,
+               "%.*s was restored, and serves nothing until you run: lockctl group add %.*s%s%.*s",
+               SHOWN(name), SHOWN(endpoints), is_one ? " --advertise " : "",
+               is_one ? (int)endpoints.size : 0, (const char *)endpoints.data);
+    } else if (row->state == WAITING) {
+        advise(v,
+               "%.*s was down, and waits for the other cells: start them; or, only if nobody has "
+               "begun to remove or replace it: lockctl --endpoints %.*s group confirm",
                SHOWN(name), SHOWN(endpoints));
     } else if (row->other_acls) {
         advise(v, "%.*s has different ACLs from the root cell; to copy them: lockctl group move",
@@ -396,7 +405,7 @@ static struct name_report locate(const struct group_view *v, struct bytes name)
     for (const struct row *row = v->rows; row < v->rows + v->map->cells_count; row++) {
         const struct group_migration *migration = &row->cell->report.outgoing;
         w.cell = row->cell->has_name ? row->entry->name : w.cell;
-        w.certain = w.certain && (serves(row) || row->state == JOINING);
+        w.certain = w.certain && (serves(row) || row->state == JOINING || row->state == WAITING);
         if (is_moving(row) && bytes_equal(migration->name, name)) {
             w.moving_to = name_of(v, migration->peer);
         }

@@ -70,7 +70,10 @@ static const struct row rows[] = {
     {"a transaction in progress", FINE, .west = {.reservations = 9, .reserved_ms = 4999}},
     {"an old reservation", WEAK, "waits for the cell east",
      .west = {.reservations = 1, .reserved_ms = 5000, .reserved_home = TEXT("east")}},
-    {"a refused link", WEAK_LATER, "the reason", .west = {LINK("east", "refused")}},
+    {"a refused link", WEAK, "the reason", .west = {LINK("east", "refused")}},
+    {"a link to a stranger", WEAK, "the reason", .west = {LINK("east", "stranger")}},
+    {"waiting", HEALTH_DOWN, HEALTH_DOWN, HEALTH_CELL_WAITING, "lockctl group confirm",
+     .west = {.group_waiting = true}},
     {"other access lists", WEAK_LATER, "access lists differ", .acls = 1},
     {"the same revocations", FINE, .east = {LIST(1000)}, .west = {LIST(1000)}},
     {"a missed revocation", HEALTH_HEALTHY, HEALTH_HEALTHY, HEALTH_CELL_HEALTHY,
@@ -93,7 +96,7 @@ static void set_cell(struct scene *s, size_t i, const char *name, const char *id
     master->cell_id = status->cell_id.size > 0 ? status->cell_id : (struct wire_text){id, 1};
     master->group = (struct wire_text)TEXT("prod");
     master->group_epoch = status->group_epoch != 0 ? status->group_epoch : 7;
-    master->serving = true;
+    master->serving = !status->group_waiting;
     master->members = &member;
     master->members_count = 1;
     health_judge_replica(&s->own[i], master);
@@ -167,11 +170,11 @@ static void a_copy_that_lags_but_changes_is_in_progress(void **state)
     free_scene(&s);
 }
 
-static void a_broken_link_is_only_a_warning_for_the_cell(void **state)
+static void a_silent_link_is_only_a_warning_for_the_cell(void **state)
 {
     (void)state;
     struct scene s;
-    set_scene(&s, &(struct row){.west = {LINK("east", "refused")}});
+    set_scene(&s, &(struct row){.west = {LINK("east", "silent")}});
     assert_int_equal(s.own[1].verdict, HEALTH_HEALTHY);
     assert_int_equal(s.own[1].count, 2);
     assert_non_null(strstr(s.own[1].findings[1].text, "can't finish interrupted changes"));
@@ -183,7 +186,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(verdicts),
         cmocka_unit_test(a_copy_that_lags_but_changes_is_in_progress),
-        cmocka_unit_test(a_broken_link_is_only_a_warning_for_the_cell),
+        cmocka_unit_test(a_silent_link_is_only_a_warning_for_the_cell),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

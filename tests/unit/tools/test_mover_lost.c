@@ -1,0 +1,194 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A change that gives up cells waits for their leases, and exceeds their counters and epochs.
+ */
+#include "tests/unit/tools/mover_stories.h"
+
+static uint64_t line_of(const struct world *w)
+{
+    return group_line(WALL_MS + w->now_ms);
+}
+
+static struct mover_goal giving_up(struct world *w, unsigned cell, unsigned entry)
+{
+    struct mover_goal goal = through(entry, removing(w, cell));
+    goal.lost = w->cells[cell].down = true;
+    return goal;
+}
+
+/* What a master does before it tells a marked cell that it is a member. */
+static void void_mark_halfway(struct world *w, struct cell *to, const struct group_order *order)
+{
+    (void)order;
+    if (w->now_ms > MOVER_LOST_MS / 2 && to == &w->cells[C]) {
+        tell(to, &(struct group_order){.step = GROUP_MARK, .cell = to->id});
+        w->before = NULL;
+    }
+}
+
+static void test_a_cell_that_runs_during_the_wait_is_not_given_up(void **state)
+{
+    (void)state;
+    for (int readmits = 0; readmits < 2; readmits++) {
+        struct world w;
+        const struct mover_goal goal = (readmits ? readmit_story : lost_story)(&w);
+        const uint64_t seals = w.steps[GROUP_SEAL];
+        w.before = void_mark_halfway;
+        expect(&w, goal, MOVER_REFUSED, "the cell a ran during the wait");
+        assert_int_equal(w.steps[GROUP_SEAL], seals);
+        assert_true(w.now_ms < MOVER_LOST_MS);
+        succeed(&w, goal);
+        world_end(&w);
+    }
+}
+
+static void test_a_readmission_waits_a_minute_from_the_command(void **state)
+{
+    (void)state;
+    for (int is_old = 0; is_old < 2; is_old++) {
+        struct world w;
+        const struct mover_goal goal = readmit_story(&w);
+        const uint64_t begin_ms = w.now_ms;
+        w.cells[B].has_no_marks = w.cells[C].has_no_marks = is_old;
+        succeed(&w, goal);
+        assert_true(w.now_ms - begin_ms >= MOVER_LOST_MS);
+        assert_int_equal(w.steps[GROUP_MARK], is_old ? 0 : 2);
+        world_end(&w);
+    }
+}
+
+static void test_counters_reach_the_line_and_never_pass_it(void **state)
+{
+    (void)state;
+    struct world w;
+    succeed(&w, lost_story(&w));
+    assert_true(look(&w.cells[B]).highest > line_of(&w) - GROUP_LINE_PER_SECOND);
+    assert_true(look(&w.cells[B]).epoch >= WALL_MS + MOVER_LOST_MS);
+    must(w.cells[owner(&w, "n0")].l, put("n0", "n0"));
+    for (unsigned i = 0; i < 20; i++) {
+        succeed(&w, through(B, goal_of(&w, i < 10 ? MOVER_MOVE : MOVER_PIN, "n0", B + i % 2)));
+        assert_true(look(&w.cells[B + i % 2]).highest <= line_of(&w));
+    }
+    world_end(&w);
+}
+
+static void test_a_restored_member_starts_above_every_recovery(void **state)
+{
+    (void)state;
+    struct world w;
+    const struct mover_goal goal = lost_story(&w);
+    struct lease_state *backup = back_up(&w, B);
+    succeed(&w, goal);
+    assert_true(lease_restore_floor(backup, WALL_MS + w.now_ms + 1) > look(&w.cells[B]).highest);
+    lease_free(backup);
+    world_end(&w);
+}
+
+static void test_counters_that_are_far_over_the_line_still_rise(void **state)
+{
+    (void)state;
+    struct world w;
+    struct mover_goal goal = lost_story(&w);
+    goal.above = FLOOR + (UINT64_C(1) << 45);
+    succeed(&w, goal);
+    const uint64_t highest = look(&w.cells[C]).highest, begin_ms = w.now_ms;
+    assert_true(highest > goal.above);
+    succeed(&w, through(B, goal_of(&w, MOVER_PIN, "n0", C)));
+    assert_true(w.now_ms - begin_ms < 1000);
+    succeed(&w, giving_up(&w, C, B));
+    assert_true(look(&w.cells[B]).highest > highest + (UINT64_C(1) << 39));
+    world_end(&w);
+}
+
+/* B opens the map without A, and is lost.  Then A comes back. */
+static void test_a_second_recovery_does_not_keep_a_barred_cell(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 3, NAMES);
+    die_after(&w, giving_up(&w, A, B), GROUP_OPEN, 1);
+    w.watched = 0;
+    w.cells[A].down = false;
+    expect(&w, giving_up(&w, B, C), MOVER_REFUSED, "may already have given up the cell a");
+    world_end(&w);
+}
+
+static void test_a_leaving_cell_is_no_survivor(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 2, 0);
+    struct lease_state *backup = back_up(&w, A);
+    die_after(&w, removing(&w, B), GROUP_OPEN, 3);
+    assert_true(lease_group_is_leaving(w.cells[B].l));
+    restore(&w, A, backup);
+    open_locks(&w.cells[A]);
+    expect(&w, through(B, adding(&w, A)), MOVER_REFUSED, "--no-survivor");
+    world_end(&w);
+}
+
+/* A mover that hasn't seen the removal of A seals A, which still lists itself. */
+static void test_no_map_is_derived_from_a_seal_that_can_never_open(void **state)
+{
+    (void)state;
+    char map[160];
+    struct world w;
+    const struct mover_goal goal = lost_story(&w);
+    const uint64_t known_epoch = look(&w.cells[A]).epoch;
+    succeed(&w, goal);
+    snprintf(map, sizeof map,
+             "group prod\nepoch %llu\ncell a %016llx 1 a\ncell b %016llx 1 b\ncell c %016llx 1 c\n",
+             (unsigned long long)look(&w.cells[B]).epoch + 1, (unsigned long long)w.cells[A].id,
+             (unsigned long long)w.cells[B].id, (unsigned long long)w.cells[C].id);
+    const struct group_order seal = {
+        .step = GROUP_SEAL,
+        .cell = w.cells[A].id,
+        .seal = {.map = text(map), .nonce = 3, .known_epoch = known_epoch}};
+    assert_int_equal(tell(&w.cells[A], &seal).verdict, GROUP_DONE);
+    w.watched = 0;
+    w.cells[A].down = false;
+    succeed(&w, rebalancing(&w));
+    assert_quiet(&w, B, 2);
+    world_end(&w);
+}
+
+/* A mover that hasn't seen the removal of B seals B again, with a higher epoch. */
+static void test_a_removed_cell_can_leave_although_its_seal_is_newer(void **state)
+{
+    (void)state;
+    char map[160];
+    struct world w;
+    form(&w, 2, 0);
+    die_after(&w, removing(&w, B), GROUP_OPEN, 3);
+    const uint64_t epoch = look(&w.cells[A]).epoch;
+    struct group_order seal = {.step = GROUP_SEAL, .cell = w.cells[B].id, .seal.nonce = 3};
+    for (uint64_t known_epoch = epoch - 1; known_epoch <= epoch; known_epoch++) {
+        snprintf(map, sizeof map, "group prod\nepoch %llu\ncell a %016llx 1 a\n",
+                 (unsigned long long)(known_epoch < epoch ? epoch + 1 : epoch),
+                 (unsigned long long)w.cells[A].id);
+        seal.seal.map = text(map);
+        seal.seal.known_epoch = known_epoch;
+        assert_int_equal(tell(&w.cells[B], &seal).verdict, GROUP_DONE);
+    }
+    const struct group_order open = {
+        .step = GROUP_OPEN, .cell = w.cells[B].id, .open.seal = look(&w.cells[B]).seal};
+    assert_int_equal(tell(&w.cells[B], &open).membership, GROUP_FORMER);
+    assert_int_equal(look(&w.cells[B]).epoch, epoch);
+    world_end(&w);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_cell_that_runs_during_the_wait_is_not_given_up),
+        cmocka_unit_test(test_a_readmission_waits_a_minute_from_the_command),
+        cmocka_unit_test(test_counters_reach_the_line_and_never_pass_it),
+        cmocka_unit_test(test_a_restored_member_starts_above_every_recovery),
+        cmocka_unit_test(test_counters_that_are_far_over_the_line_still_rise),
+        cmocka_unit_test(test_a_second_recovery_does_not_keep_a_barred_cell),
+        cmocka_unit_test(test_a_leaving_cell_is_no_survivor),
+        cmocka_unit_test(test_no_map_is_derived_from_a_seal_that_can_never_open),
+        cmocka_unit_test(test_a_removed_cell_can_leave_although_its_seal_is_newer),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
