@@ -59,6 +59,8 @@ part_sim() {
     simulate "simulator: seeds 1 to 200 pass with real stores, on disks that fail" \
         build --full --seeds 1-200 --jobs "$jobs"
     simulate "simulator: groups 1 to 50 pass" build --group --seeds 1-50 --jobs "$jobs"
+    simulate "simulator: groups 1 to 150 recover from disasters" \
+        build --disasters --seeds 1-150 --jobs "$jobs"
     simulate "simulator: groups 1 to 6 pass without faults, and no pause lasts a second" \
         build --group --profile calm --seeds 1-6 --jobs "$jobs"
     simulate "simulator: seeds 1 to 400 pass with ZooKeeper's clients, and meet all they must" \
