@@ -55,6 +55,7 @@ nav:
       - operating/disks.md
       - Second site: operating/sites.md
       - Shard: operating/shard.md
+      - operating/recovery.md
       - operating/zookeeper.md
   - Reference:
       - reference/manual-pages.md
@@ -100,6 +101,7 @@ nav:
       - internals/zookeeper.md
       - internals/client.md
       - internals/groups.md
+      - internals/recovery.md
       - internals/transactions.md
       - internals/testing.md
       - internals/ci.md
