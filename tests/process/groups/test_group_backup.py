@@ -153,7 +153,7 @@ def _() -> None:
                 saved = saved_accounts(folder)
                 assert [path for path, _ in saved] == ACCOUNTS, saved
                 assert sum(balance for _, balance in saved) == TOTAL, saved
-                if folder is folders[1]:  # Their minute begins now.
+                if folder is folders[1]:
                     restore(stranger, folders[0])
                     for cell in copy.cells.values():
                         restore(cell, folder)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The procedures of "When a cell is lost" in docs/operating/shard.md.  Each waits for the minute in
+"""The procedures of "A cell is lost" in docs/operating/recovery.md.  Each waits for the minute in
 which clients of the lost cell may still rely on their locks, so they run side by side."""
 
 from __future__ import annotations
@@ -8,7 +8,8 @@ import contextlib
 import subprocess
 
 from harness.cell import STEADY, Cell
-from harness.group import Group, wait_for_level
+from harness.forwarding import refusal
+from harness.group import Group, wait_for_first_yes, wait_for_level
 from harness.outcome import fails, ok
 from harness.programs import BUILD
 from harness.protection import ADMIN, HOST, certificate, replica_files
@@ -25,6 +26,7 @@ def fill(group: Group) -> None:
         group.ctl("put", name, name)
         group.ctl("group", "pin", name, name)
     for cell in group.cells.values():
+        wait_for_first_yes(cell)
         ok(cell.master().lockctl("backup", cell.folder / "backup"))
 
 
@@ -133,13 +135,19 @@ def link_by_credentials(group: Group) -> None:
 
 
 def come_back_first(group: Group) -> None:
-    """The lost cell, west, finds the newer map although east has no majority."""
-    for replica in group.root.replicas[1:]:
+    """The lost cell, west, waits while east has no majority, and then finds the newer map."""
+    west, majority = group["west"].replicas[0], group.root.replicas[1:]
+    for replica in majority:
         replica.kill()
-    if len(group.root.replicas) > 1:
+    if majority:
         wait_for("an outdated state in east",
                  lambda: group.root.replicas[0].status().get("age_ms", 0) > 2000, every=0.2)
-    group["west"].replicas[0].start()
+    west.start()
+    if majority:
+        wait_for("west to wait", lambda: "group.waiting" in west.log())
+        with west.connect() as connection:
+            assert refusal(connection, "node.stat", name="/ls/local/west").name == "unavailable"
+        group.root.restart_killed()
     assert group.answer(group["west"], "west") == "moved"
 
 

@@ -16,6 +16,7 @@ import base64
 import contextlib
 import json
 import pathlib
+import sqlite3
 import struct
 import subprocess
 from typing import Any, NamedTuple
@@ -73,6 +74,22 @@ def wait_for_level(cell: Cell) -> None:
     """A new cell serves a moment before it has found that all its replicas know groups."""
     wait_for(f"{cell.name} to reach level {LEVEL_GROUPS}",
              lambda: (cell.master().status() or {}).get("level", 0) >= LEVEL_GROUPS, 20)
+
+
+def wait_for_first_yes(cell: Cell) -> None:
+    """A cell waits after a restart only once it has logged that another cell confirmed it.  No
+    status shows that, so this reads the group's row of a backup; see lease/group/rows.c."""
+    file, row = cell.folder / "first-yes.backup", struct.Struct(">2xQ150x?")
+    cell_id = int(cell.master().status()["cell_id"], 16)
+
+    def is_logged() -> bool:
+        file.unlink(missing_ok=True)
+        ok(cell.root("backup", file))
+        with contextlib.closing(sqlite3.connect(file)) as db:
+            return any(row.unpack_from(value) == (cell_id, True) for value, in db.execute(
+                "SELECT value FROM state WHERE length(value) >= ?", (row.size,)))
+
+    wait_for(f"{cell.name} to log its first confirmation", is_logged, 20, every=0.3)
 
 
 class Group:
