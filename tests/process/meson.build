@@ -43,7 +43,8 @@ process_runner = files('run.py')
 # The longest come first.  Each case has a limit of its own, so the programs have none.
 # The suite `slow` is left to `tools/test.sh --part sanitized`, which runs all of them.
 slow_process_tests = [
-  'daemon', 'upgrade', 'group', 'group_lost', 'job', 'released', 'trees', 'packages', 'lockbench',
+  'daemon', 'upgrade', 'group', 'group_drills', 'group_lost', 'job', 'released', 'trees',
+  'packages', 'lockbench',
   'conformance', 'broken_clients', 'builds', 'scenarios', 'crash', 'liblockd', 'hostile_watch',
   'operator', 'tls_drills', 'access_drills', 'hold', 'recovery', 'looking', 'twophase_links',
   'hostile', 'lockctl_acl', 'grants', 'fencing', 'disk', 'archives', 'install', 'read_levels',

@@ -20,6 +20,7 @@ PRIVILEGED = {
     "builds": "configures builds in the tree",
     "client_scenarios": "runs a name server, and makes mount namespaces",
     "disk": "mounts small file systems",
+    "group_drills": "builds a release in the tree",
     "install": "installs from the build's folder",
     "lockctl_users": "starts processes of other users, and makes namespaces",
     "packages": "runs the scripts of the packages",

@@ -74,7 +74,7 @@ def frozen(cell: Cell, peer: int, name: str) -> Iterator[None]:
     order(cell, WITHDRAW)
 
 
-@case("a dead, hanging, restored or replaced cell fails the group, but not plain health",
+@case("a dead, hanging, restored or replaced cell fails the group",
       seconds=120)
 def _() -> None:
     with Group("east", "west", "north") as group:
@@ -116,8 +116,9 @@ def _() -> None:
         wait_for_level(north)
         wait_for_verdict(group, DOWN, "west is restored", "group add", "north is replaced",
                          principal=ADMIN)
+        wait_for("east to meet a stranger", lambda: east.lockctl("health").returncode == WEAK, 20)
         assert states(group, endpoints=everywhere, principal=ADMIN) == {
-            "east": "healthy", "west": "restored", "north": "replaced"}
+            "east": "weak", "west": "restored", "north": "replaced"}
 
 
 @case("without links, what stays unfinished or unequal makes the group weak", seconds=120)
@@ -126,7 +127,8 @@ def _() -> None:
         group.form()
         east, west = group.cells.values()
         wait_for_verdict(group, WEAK, "the cell east can't use the cell west", "can't finish")
-        assert "can't finish interrupted changes" in group.ctl("health")
+        done = group.lockctl("health")
+        assert done.returncode == WEAK and b"has ever confirmed this cell" in done.stdout, done
 
         name = group.free_name(west, "d")
         group.ctl("mkdir", name)
@@ -141,7 +143,7 @@ def _() -> None:
             wait_for_verdict(group, WEAK, "access lists differ", "map is being changed",
                              'to the cell east is unfinished, and has been in the phase "frozen"',
                              principal=ADMIN)
-            assert "is unfinished" in ok(west.lockctl("health"))
+            assert b"is unfinished" in west.lockctl("health").stdout
             assert "\nmove       frozen for " in ok(west.lockctl("status"))
             assert metrics(west.master())["lockd_group_move_oldest_seconds"] >= 5
             page = group.ctl("--timeout", "2s", "top", "--once")

@@ -14,7 +14,8 @@ from collections.abc import Callable
 
 from harness import protection
 from harness.cell import Cell
-from harness.group import COMMITTED, IDLE, LATE_ANSWER, Group, Report, administrator, look
+from harness.group import (COMMITTED, IDLE, LATE_ANSWER, Group, Report, administrator, look,
+                           restart_unlinked)
 from harness.holding import lockctl
 from harness.outcome import fails, ok
 from harness.protection import ADMIN
@@ -159,7 +160,7 @@ def _() -> None:
         for cell in group.cells.values():
             files = protection.replica_files(cell.name, 1, cell.host)
             cell.replicas[0].write_config(tls={field: files[field] for field in ("cert", "key")})
-        group.restart_killed()
+            restart_unlinked(cell)
         wait_for("the master to give up",
                  lambda: "steward.stopped" in group.root.replicas[0].log(), 30)
         done = group.lockctl("--timeout", f"{PATIENCE}s", "mkdir", name)

@@ -12,7 +12,7 @@ from typing import Any
 from harness import protection
 from harness.cell import STEADY, Cell
 from harness.certificates import Authority
-from harness.group import Group
+from harness.group import Group, restart_unlinked
 from harness.outcome import fails, ok
 from harness.protection import ADMIN
 from harness.rpc import Connection, RpcError
@@ -76,7 +76,7 @@ def restart(cell: Cell, **settings: Any) -> None:
     cell.settings.update(settings)
     cell.replicas[0].write_config()
     cell.replicas[0].kill()
-    cell.restart_killed()
+    restart_unlinked(cell)
 
 
 def audited(cell: Cell) -> list[dict[str, Any]]:
@@ -176,7 +176,7 @@ def _() -> None:
                   '"credential" in "other_cells"', "No such file")
             group.ctl("--credential", admin, "credential", "create", "--file", file, principal)
             cell.replicas[0].kill()
-            cell.restart_killed()
+            restart_unlinked(cell)
 
         use_credential(group["east"], "lockd://east/replica/1")
         use_credential(group["west"], "web")

@@ -16,7 +16,6 @@ import base64
 import contextlib
 import json
 import pathlib
-import sqlite3
 import struct
 import subprocess
 from typing import Any, NamedTuple
@@ -77,19 +76,19 @@ def wait_for_level(cell: Cell) -> None:
 
 
 def wait_for_first_yes(cell: Cell) -> None:
-    """A cell waits after a restart only once it has logged that another cell confirmed it.  No
-    status shows that, so this reads the group's row of a backup; see lease/group/rows.c."""
-    file, row = cell.folder / "first-yes.backup", struct.Struct(">2xQ150x?")
-    cell_id = int(cell.master().status()["cell_id"], 16)
-
+    """A cell waits after a restart only once it has logged that another cell confirmed it."""
     def is_logged() -> bool:
-        file.unlink(missing_ok=True)
-        ok(cell.root("backup", file))
-        with contextlib.closing(sqlite3.connect(file)) as db:
-            return any(row.unpack_from(value) == (cell_id, True) for value, in db.execute(
-                "SELECT value FROM state WHERE length(value) >= ?", (row.size,)))
+        status = cell.master().status() or {}
+        return "group" in status and not status.get("group_never_confirmed")
 
-    wait_for(f"{cell.name} to log its first confirmation", is_logged, 20, every=0.3)
+    wait_for(f"{cell.name} to log its first confirmation", is_logged, 20)
+
+
+def restart_unlinked(cell: Cell) -> None:
+    """Starts a killed cell of one replica that may be unable to ask the others, and confirms it."""
+    cell.replicas[0].start()
+    ok(cell.lockctl("group", "confirm", principal="root", endpoints=cell.replicas[0].local))
+    cell.elected()
 
 
 class Group:
