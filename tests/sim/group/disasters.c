@@ -105,15 +105,20 @@ static struct cell *take_machine(struct group *g, enum machine_role role)
     return found;
 }
 
-static struct cell *restore(struct group *g, const struct backup_set *set, uint32_t site,
-                            enum machine_role role, uint32_t address)
+/* `group_backup` is as in restore_from(). */
+static void restore(struct group *g, const struct disk *backup, uint64_t group_backup,
+                    uint32_t site, struct machine machine)
 {
-    struct cell *c = take_machine(g, role);
-    *machine_of(c) = (struct machine){.role = role, .address = address};
+    struct cell *c = take_machine(g, machine.role);
+    *machine_of(c) = machine;
     snprintf(c->name, sizeof c->name, "%s", site_names[site]);
-    cell_set_address(c, address);
-    restore_from(c, &set->of[site], set->group_backup);
-    return c;
+    cell_set_address(c, machine.address);
+    restore_from(c, backup, group_backup);
+}
+
+static struct machine current_at(uint32_t address)
+{
+    return (struct machine){.role = MACHINE_CURRENT, .address = address};
 }
 
 /* Often that of a lost cell or a drill. */
@@ -199,7 +204,9 @@ static bool run_command(struct group *g, struct mover_goal goal)
                                             GROUP_OPEN, GROUP_GIVE};
     const bool dies = !g->repaired && draw_percent(g, 30);
     for (struct cell *c = g->cells; c < g->cells + CELLS_MAX; c++) {
-        if (machine_of(c)->role == MACHINE_DECLARED && disasters_is_member(c)) {
+        /* The map of an old backup may lead the mover to any earlier cell. */
+        if (machine_of(c)->role == MACHINE_DECLARED &&
+            (disasters_is_member(c) || goal.no_survivor)) {
             stop(c);
             g->disasters->holds_declared = true;
         }
@@ -309,6 +316,7 @@ static bool add_restored(struct group *g, enum machine_role role, const struct c
     goal.restored_cells = restored;
     goal.lost_cells = others.lost_cells;
     goal.lost_count = others.lost_count;
+    goal.no_survivor = others.no_survivor;
     return run_command(g, goal);
 }
 
@@ -333,6 +341,7 @@ static bool try_recovery(struct group *g, const struct cell *survivor)
 static void restore_group(struct group *g)
 {
     const struct backup_set *set = any_backup(g, SITES);
+    const uint64_t group_backup = draw_percent(g, 60) ? set->group_backup : 0;
     struct cell *victim = unquiet(g) == NULL ? any_survivor(g) : NULL;
     for (struct cell *c = g->cells; c < g->cells + CELLS_MAX; c++) {
         const enum machine_role role = machine_of(c)->role;
@@ -345,9 +354,10 @@ static void restore_group(struct group *g)
     }
     for (uint32_t site = 0; site < SITES; site++) {
         if (set->of[site].applied_slot != 0) {
-            restore(g, set, site, MACHINE_CURRENT, free_address(g));
+            restore(g, &set->of[site], group_backup, site, current_at(free_address(g)));
         }
     }
+    g->disasters->needs_no_survivor = group_backup == 0;
 }
 
 static void start_current(struct group *g)
@@ -375,9 +385,10 @@ static void pause_faults(struct group *g, bool pauses)
 static bool attempt(struct group *g)
 {
     const struct cell *survivor = any_survivor(g);
+    const struct mover_goal none_lost = {.kind = MOVER_SHOW,
+                                         .no_survivor = g->disasters->needs_no_survivor};
     return survivor != NULL ? try_recovery(g, survivor)
-                            : add_restored(g, MACHINE_CURRENT, /* entry= */ NULL,
-                                           (struct mover_goal){.kind = MOVER_SHOW});
+                            : add_restored(g, MACHINE_CURRENT, /* entry= */ NULL, none_lost);
 }
 
 static void recover(struct group *g, uint32_t attempts)
@@ -398,21 +409,53 @@ static void recover(struct group *g, uint32_t attempts)
     pause_faults(g, false);
 }
 
+static void restore_any(struct group *g, uint32_t site, uint32_t address)
+{
+    const struct backup_set *set = any_backup(g, site);
+    if (set != NULL) {
+        restore(g, &set->of[site], draw_percent(g, 30) ? set->group_backup : 0, site,
+                current_at(address));
+    }
+}
+
+/* Restores a backup of the lost cell, or recovers its last state as `lockd recover` does. */
+static void replace(const struct cell *lost)
+{
+    struct group *g = lost->group;
+    const uint32_t address = draw_percent(g, 40) ? machine_of(lost)->address : free_address(g);
+    if (lost->report.membership != GROUP_MEMBER || draw_percent(g, 75)) {
+        restore_any(g, site_of(lost), address);
+        return;
+    }
+    struct disk last = {.applied_slot = 0};
+    restore_back_up(lost, &last);
+    restore(g, &last, /* group_backup= */ 0, site_of(lost), current_at(address));
+    disk_copy_free(&last);
+}
+
+/* Finds a backup of a cell that the group has given up, and adds that cell again. */
+static void add_again(struct group *g)
+{
+    const uint32_t site = (uint32_t)draw_below(g, SITES);
+    if (current_of(g, site) == NULL) {
+        restore_any(g, site, free_address(g));
+        recover(g, ATTEMPTS_MAX);
+    }
+}
+
 /* Loses some cells, and restores most of them.  May do that again before the group is repaired. */
 static void lose_cells(struct group *g)
 {
     for (bool again = true; again; again = draw_percent(g, 25)) {
         for (uint32_t site = 0; site < SITES; site++) {
             struct cell *c = current_of(g, site);
-            const struct backup_set *set = any_backup(g, site);
             if (c == NULL || !draw_percent(g, 35)) {
                 continue;
             }
             const bool was_member = disasters_is_member(c);
             declare_lost(c);
-            if (was_member && set != NULL && draw_percent(g, 70)) {
-                restore(g, set, site, MACHINE_CURRENT,
-                        draw_percent(g, 40) ? machine_of(c)->address : free_address(g));
+            if (was_member && draw_percent(g, 70)) {
+                replace(c);
             }
         }
         if (any_survivor(g) == NULL) {
@@ -445,7 +488,8 @@ static void drill(struct group *g)
                 address = free_address(g);
             }
             taken |= 1U << address;
-            restore(g, set, site, MACHINE_DRILL, address);
+            restore(g, &set->of[site], set->group_backup, site,
+                    (struct machine){.role = MACHINE_DRILL, .address = address});
         }
     }
     (void)add_restored(g, MACHINE_DRILL, /* entry= */ NULL,
@@ -524,6 +568,9 @@ static void run_procedure(struct group *g)
         recover(g, ATTEMPTS_MAX);
     } else if (kind >= 16 && unquiet(g) == NULL) {
         (kind < 19 ? drill : confirm_alone)(g);
+    }
+    if (unquiet(g) == NULL && draw_percent(g, 50)) {
+        add_again(g);
     }
     /* The first set stays, so that there is always a group backup. */
     if (draw_percent(g, 40)) {

@@ -10,6 +10,9 @@
  *     disasters.c         the operator, and the faults
  *     disasters_checks.c  the checks
  *
+ * Not simulated: backups from before a cell joined, cells below the newest format level, and clocks
+ * that differ.
+ *
  * The checks, by the names that a failure reports:
  *
  *     owner      no cell serves once the group has opened a map without it, or in the lease before
@@ -50,6 +53,7 @@ struct disasters {
     struct machine machines[CELLS_MAX];
     struct backup_set backups[BACKUPS_MAX];
     bool holds_declared; /* No declared cell starts, because a command has yet to begin its wait. */
+    bool needs_no_survivor; /* All cells were last restored from separate backups. */
 
     /* These belong to the checks. */
     uint64_t epoch; /* Of the newest map that the group has opened. */
