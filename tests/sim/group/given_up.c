@@ -78,10 +78,25 @@ void given_up_applied(struct cell *c, const struct lease_command *command,
     }
 }
 
+/* Otherwise the cell can't learn that it was given up.  It then waits forever, or, if no cell has
+ * ever confirmed it, must never start again. */
+static bool knows_living_member(const struct cell *c)
+{
+    const struct group *g = c->group;
+    const struct group_map *map = lease_group_map(c->state);
+    bool found = false;
+    for (const struct cell *other = g->cells; other < g->cells + g->plan.cells; other++) {
+        found |= other->fate == CELL_ALIVE && group_cell_by_id(map, other->id) != NULL;
+    }
+    return found;
+}
+
 void given_up_return(struct group *g)
 {
     for (struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
-        for (uint32_t i = 0; c->fate == CELL_GIVEN_UP && i < c->world.plan.replicas; i++) {
+        const bool returns = c->fate == CELL_GIVEN_UP &&
+                             (lease_group_requires_standing(c->state) || knows_living_member(c));
+        for (uint32_t i = 0; returns && i < c->world.plan.replicas; i++) {
             c->world.replicas[i]->finished = false;
             replica_boot_later(&c->world, c->world.replicas[i], 0);
         }
@@ -93,7 +108,7 @@ const char *given_up_unaware(struct group *g)
     for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
         const bool is_empty_and_sealed = c->report.seal != 0 && c->report.names_count == 0;
         if (c->fate != CELL_GIVEN_UP || is_empty_and_sealed ||
-            c->report.membership == GROUP_FORMER) {
+            c->report.membership == GROUP_FORMER || !knows_living_member(c)) {
             continue;
         }
         if (!lease_group_is_given_up(c->state)) {

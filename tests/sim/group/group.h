@@ -430,7 +430,7 @@ void large_applied(const struct applied *a);
 void large_before_turn(struct cell_replica *own, struct replica *r);
 void large_entry_applied(struct cell_replica *own, uint64_t slot);
 uint64_t large_stall_left_us(const struct cell *c, const struct replica *r);
-uint32_t large_move_s(const struct group *g); /* How long the stalls of one move may last. */
+uint32_t large_move_s(const struct group *g); /* How long one large move may take. */
 const char *large_stalling(struct group *g); /* For group_run_until(). */
 
 /* copies.c.  Call the first after each command; `order` is NULL unless the command is one.  The

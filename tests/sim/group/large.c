@@ -214,7 +214,11 @@ uint64_t large_stall_left_us(const struct cell *c, const struct replica *r)
 
 uint32_t large_move_s(const struct group *g)
 {
-    return (uint32_t)(STALLS_IN_A_ROW * g->large_size.nodes * NODE_US / WORLD_SECOND);
+    /* After a recovery, the move first waits until its gap fits under the line. */
+    const uint32_t line_s = g->plan.magnification > 0 && g->losses > 0
+                                ? GROUP_LARGE_REVISION_GAP / GROUP_LINE_PER_SECOND
+                                : 0;
+    return line_s + (uint32_t)(STALLS_IN_A_ROW * g->large_size.nodes * NODE_US / WORLD_SECOND);
 }
 
 const char *large_stalling(struct group *g)
