@@ -128,7 +128,7 @@ def group_with_a_lost_cell(machines: Machines, _start_cell: StartCell) -> None:
     machines.boot("b1")
     must(machines, "scp -q west.backup root@10.0.1.1:")
     install_cell(machines, "west", "10.0.1.1", "--restore west.backup")
-    type_in(machines, blocks(section("operating/shard.md", "When a cell is lost"))[0])
+    type_in(machines, blocks(section("operating/recovery.md", "A cell is lost"))[0])
     assert must(machines, "lockctl get web/both") == ["1"]
 
 
