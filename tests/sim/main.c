@@ -107,6 +107,8 @@ static const struct argp_option option_table[] = {
      "Run each scenario once for each message, and lose that message", 1},
     {"digraphs", OPTION_DIGRAPHS, NULL, 0,
      "Connect the replicas by every graph of one-way links", 1},
+    {"d", 0, NULL, OPTION_ALIAS | OPTION_HIDDEN, NULL, 0},
+    {"di", 0, NULL, OPTION_ALIAS | OPTION_HIDDEN, NULL, 0},
     {"sample", OPTION_SAMPLE, "K", 0,
      "Do only every K-th run of --sweep, --one-loss or --digraphs", 1},
     {"offset", OPTION_OFFSET, "N", 0, "With --sample, begin at run N modulo K (default: 0)", 1},
