@@ -351,7 +351,8 @@ def _():
     assert completions("lockctl get --level ") == ["linearizable", "lease", "sequential", "stale"]
     assert completions("lockctl acl ") == ["grant", "revoke", "get", "set", "ls"]
     assert completions("lockctl member re") == ["remove", "replace"]
-    assert completions("lockctl group ") == ["create", "add", "remove", "move", "pin", "show"]
+    assert completions("lockctl group ") == ["create", "add", "remove", "move", "pin", "show",
+                                             "confirm"]
     assert "--lost" in completions("lockctl group remove --")
     assert "--lost" not in completions("lockctl group add --")
     assert "--endpoints" in completions("lockctl get --")
