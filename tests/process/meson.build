@@ -43,8 +43,7 @@ process_runner = files('run.py')
 # The longest come first.  Each case has a limit of its own, so the programs have none.
 # The suite `slow` is left to `tools/test.sh --part sanitized`, which runs all of them.
 slow_process_tests = [
-  'daemon', 'upgrade', 'group', 'group_drills', 'group_lost', 'job', 'released', 'trees',
-  'packages', 'lockbench',
+  'daemon', 'upgrade', 'group', 'group_lost', 'job', 'released', 'trees', 'packages', 'lockbench',
   'conformance', 'broken_clients', 'builds', 'scenarios', 'crash', 'liblockd', 'hostile_watch',
   'operator', 'tls_drills', 'access_drills', 'hold', 'recovery', 'looking', 'twophase_links',
   'hostile', 'lockctl_acl', 'grants', 'fencing', 'disk', 'archives', 'install', 'read_levels',
@@ -88,6 +87,8 @@ if get_option('b_sanitize') == 'none'
   # The first starts thousands of processes, each of which takes ten times as long with
   # sanitizers.  The second preloads a library, which doesn't go with a sanitizer's.
   unsanitized_tests = {'abbreviations': ['abbreviations'], 'measuring': ['measuring']}
+  # This runs dozens of replicas at once, and they must keep up with real leases.
+  unsanitized_tests += {'group_drills': ['group_drills']}
   # These limit a replica's memory, and a sanitizer keeps what is freed.
   unsanitized_tests += {'memory': ['memory'],
                         'move_outgrows': ['group_moves', 'outgrows the memory'],
