@@ -10,9 +10,10 @@
 struct group_recovery lease_group_recovery(const struct lease_state *l)
 {
     const struct group *g = l->group;
-    return g == NULL ? (struct group_recovery){.is_waiting = false}
-                     : (struct group_recovery){.seal_known_epoch = g->seal_known_epoch,
-                                               .mark = g->mark};
+    if (g == NULL) {
+        return (struct group_recovery){.is_waiting = false};
+    }
+    return (struct group_recovery){.seal_known_epoch = g->seal_known_epoch, .mark = g->mark};
 }
 
 /* A recovery after the backup may have raised the counters of a group's cell to the line. */
