@@ -15,7 +15,7 @@
  *     Routing
  *       group.c            the shared state, the subengines, the update after any change
  *       map.c              reading and refreshing the group's map
- *       stranger.c         leaving the map for that of a restored or recreated group
+ *       stranger.c         switching to a restored or recreated group's map
  *       route.c            choosing the engine for a name, and sending a call there
  *       refusal.c          retrying after the errors `moved` and `paused`
  *       name_fifo.c        keeping a session's commands to one top-level name in order

@@ -115,7 +115,7 @@ bool gate_admits_question(struct service *s, uint64_t asker)
 
 /* ------------------------------------------------------------ regaining standing */
 
-/* Begins a wait if this master lacks standing, and forgets that of an earlier master. */
+/* Begins a wait if this master lacks standing, and drops an earlier mastership's wait. */
 static void update_doubt(struct service *s)
 {
     struct doubt *d = &s->gate->doubt;

@@ -107,8 +107,8 @@ static void ask(struct steward *s, const struct group_cell *cell)
     }
 }
 
-/* The cells that are only in a sealed map are asked only if their answers matter, because those of
- * release 0.4.0 refuse a cell that they don't know yet. */
+/* A cell that only the sealed map lists is asked only if its answer matters.  A cell of release
+ * 0.4.0 would refuse the question, because it doesn't know this cell yet. */
 void questions_tick(struct steward *s)
 {
     struct term *t = &s->term;

@@ -121,7 +121,7 @@ static struct machine current_at(uint32_t address)
     return (struct machine){.role = MACHINE_CURRENT, .address = address};
 }
 
-/* Often that of a lost cell or a drill. */
+/* Returns an address that no current cell uses.  A lost cell or a drill often has it. */
 static uint32_t free_address(struct group *g)
 {
     uint32_t address;

@@ -39,7 +39,7 @@ static enum exit_code send_confirmation(const struct lockctl *ctl, struct remote
     if (!group_report_decode(bytes_of(reply.content.data, reply.content.size), &report) ||
         report.verdict != GROUP_DONE) {
         print_error(ctl, /* name= */ NULL,
-                    "--endpoints leads to more than one cell; give those of the waiting cell");
+                    "--endpoints leads to several cells; give only the waiting cell's endpoints");
         return EXIT_CONFLICT;
     }
     print_result(ctl, facts->name, /* was_waiting= */ true);
