@@ -87,8 +87,6 @@ if get_option('b_sanitize') == 'none'
   # The first starts thousands of processes, each of which takes ten times as long with
   # sanitizers.  The second preloads a library, which doesn't go with a sanitizer's.
   unsanitized_tests = {'abbreviations': ['abbreviations'], 'measuring': ['measuring']}
-  # This runs dozens of replicas at once, and they must keep up with real leases.
-  unsanitized_tests += {'group_drills': ['group_drills']}
   # These limit a replica's memory, and a sanitizer keeps what is freed.
   unsanitized_tests += {'memory': ['memory'],
                         'move_outgrows': ['group_moves', 'outgrows the memory'],
@@ -107,6 +105,11 @@ if get_option('b_sanitize') == 'none'
          depends: unsanitized_needs, suite: ['process', 'unsanitized'], protocol: 'tap',
          timeout: 0, priority: process_tests.length())
   endforeach
+
+  # This runs dozens of replicas at once, and they must keep up with real leases.
+  test('process-group_drills', python, suite: ['process', 'alone', 'slow'], protocol: 'tap',
+       args: [process_runner, meson.project_build_root(), 'group_drills'],
+       depends: process_needs, timeout: 0)
 
   # These skip their cases unless tools/dev/clients.sh has built the packages.
   foreach name : ['scenarios', 'cell', 'conformance', 'group', 'guides', 'settings']

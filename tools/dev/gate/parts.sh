@@ -7,7 +7,7 @@
 # shellcheck disable=SC2154 # The script that sources this has set `root` and `jobs`.
 
 # shellcheck disable=SC2034 # The scripts that source this read it.
-readonly PARTS=(sim static sanitized system compat)
+readonly PARTS=(sim static sanitized system compat recovery)
 readonly PYTHON_RELEASES=(96b7ea5e b2909a1e) # 0.3.0 and 0.4.0
 
 needs_quick() { :; }
@@ -184,4 +184,15 @@ part_compat() {
     done
     named_case "Debian 13: lockd builds without a warning, and a short test passes" \
         tools/dev/debian.sh --short trixie
+}
+
+# ----------------------------------------------------------------- recovery
+
+needs_recovery() {
+    need_packages "${TEST_PACKAGES[@]}"
+}
+
+# Each drill waits a real minute, so all of them run at once, and nothing else should.
+part_recovery() {
+    meson_tests build alone 1 --suite alone
 }
