@@ -55,10 +55,6 @@ bool lease_group_seal_is_futile(const struct lease_state *l, const struct group_
 /* Returns the cell's state for movers that give up cells.  `is_waiting` is false. */
 struct group_recovery lease_group_recovery(const struct lease_state *l);
 
-/* Returns the number from which a cell that is restored from this state at the Unix time `wall_ms`
- * continues its revisions and generations.  It exceeds all that the lost cell has issued. */
-uint64_t lease_restore_floor(const struct lease_state *l, uint64_t wall_ms);
-
 /* Returns true if the cell has executed GROUP_REQUIRE_STANDING. */
 bool lease_group_requires_standing(const struct lease_state *l);
 

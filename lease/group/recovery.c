@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * recovery.c -- the replicated state with which a group gives up lost cells safely: the mark that
- * names them, whether this cell requires standing, and where a restored cell's counters begin.
- * docs/internals/recovery.md has the rules.
+ * names them, and whether this cell requires standing.  docs/internals/recovery.md has the rules.
  */
 #include "lease/group/internal.h"
 #include "paxos/base/pure.h"
@@ -14,13 +13,6 @@ struct group_recovery lease_group_recovery(const struct lease_state *l)
         return (struct group_recovery){.is_waiting = false};
     }
     return (struct group_recovery){.seal_known_epoch = g->seal_known_epoch, .mark = g->mark};
-}
-
-/* A recovery after the backup may have raised the counters of a group's cell to the line. */
-uint64_t lease_restore_floor(const struct lease_state *l, uint64_t wall_ms)
-{
-    return lease_group_map(l) != NULL ? group_line(wall_ms)
-                                      : wall_ms / 1000 * GROUP_LINE_PER_SECOND;
 }
 
 bool lease_group_requires_standing(const struct lease_state *l)

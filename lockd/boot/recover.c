@@ -8,8 +8,7 @@
  * would otherwise vote.  Numbers that clients still have from the old cell can't conflict with
  * those of the new one:
  *
- *     revisions, tokens, generations    continue from the Unix time in seconds x 2^21, plus
- *                                       2^46 in a group
+ *     revisions, tokens, generations    continue from the Unix time in seconds x 2^21 + 2^46
  *     epochs                            continue from the Unix time in seconds, as a round
  *     sessions                          have all ended
  *     locks                             stay closed until the last old lease has run out
@@ -192,7 +191,8 @@ static uint64_t start_new_cell(struct recovery *recovery, uint64_t round, uint64
     ret_cell->revision = lease_position(recovery->state).revision;
     ret_cell->sessions = lease_counts(recovery->state).sessions;
     ret_cell->closed_ms = LEASE_SESSION_MS_MAX;
-    lease_convert_to_new_cell(recovery->state, lease_restore_floor(recovery->state, wall_ms),
+    /* The lost cell may have joined a group after the backup, and been raised to the line. */
+    lease_convert_to_new_cell(recovery->state, group_line(wall_ms),
                               round << 16 | NEW_CELL_EPOCH_IDS, LEASE_SESSION_MS_MAX);
     ret_cell->first_revision = lease_position(recovery->state).revision;
     ret_cell->is_open = lease_has_no_acls(recovery->state);

@@ -55,6 +55,8 @@ def check_new_cell(replica, session, token):
             "session.keepalive", session=session.credential)) == "session_expired"
         new = connection.call("node.put", name=NAME, content="precious")
         assert new["revision"] > token, (new, token)
+        # The old cell may have joined a group since, and been raised to the line.
+        assert new["revision"] > (int(time.time() - 600) << 21) + (1 << 46), new
     again = Session([replica.client], lease_ms=60000)
     name = refusal(lambda: again.call("lock.acquire", name=LOCK, create=True, wait_ms=0))
     assert name in ("locked", "lock_delay"), name

@@ -83,8 +83,8 @@ void restore_from(struct cell *c, const struct disk *backup, uint64_t group_back
     if (group_backup != 0) {
         lease_group_detach(l, group_backup, w->now_us / WORLD_MS);
     }
-    lease_convert_to_new_cell(l, lease_restore_floor(l, w->now_us / WORLD_MS),
-                              round << 16 | UINT16_MAX, CLOSED_MS);
+    lease_convert_to_new_cell(l, group_line(w->now_us / WORLD_MS), round << 16 | UINT16_MAX,
+                              CLOSED_MS);
     lease_check(l);
     c->id = rng_next(&w->chance) | 1;
     world_trace(&c->world, WORLD_ITSELF, "restore", "%s from slot %" PRIu64 " as %016" PRIx64,
