@@ -162,6 +162,7 @@ struct mover {
     uint64_t blocked_ms;
     unsigned retries;
     uint64_t noted_ms;
+    uint64_t survey_at_ms; /* During the wait for lost cells' leases: when to survey again. */
 
     /* What the mover has read from the cells since it last started over. */
     struct peer peers[MOVER_PEERS_MAX];

@@ -6,18 +6,21 @@
  *
  * A lost cell that starts again serves only after another cell has confirmed it, and that voids the
  * other cell's mark.  So if all marks last for a minute, no lost cell has granted a lease in it.
+ * Release 0.4.0 has neither questions nor marks, so the mover also watches the lost cells itself.
  *
  * The clock is all that this history shares with a lost one.  So counters stay under a line that
  * rises with the clock, and a recovery raises them to the line.
  */
 #include "lockd/mover/internal.h"
 
+#include "lease/api/group_backup.h"
 #include "paxos/base/min_max.h"
 
 #include <inttypes.h>
 
 enum {
     NOTE_MS = 10000,
+    WATCH_MS = 500,
     LINE_MARGIN_MS = 10, /* Covers the writes during a wait for the line. */
     LINE_SILENT_MS = 2000,
 };
@@ -78,13 +81,12 @@ static void on_marked(struct mover *m)
     (m->report.verdict == GROUP_DONE ? mover_survey : mover_retry_refused)(m);
 }
 
-static void refuse_after_void(struct mover *m, struct bytes lost)
+static void refuse_after_run(struct mover *m, const struct peer *lost, bool is_certain)
 {
     mover_end(m, MOVER_REFUSED,
               "the cell %.*s%s ran during the wait, and may have granted locks; stop its replicas "
               "for good, and repeat the command",
-              SHOWN(first_lost(m)->cell.name),
-              lost.size == sizeof(uint64_t) ? "" : ", or another lost cell,");
+              SHOWN(lost->cell.name), is_certain ? "" : ", or another lost cell,");
 }
 
 /* The cell that is lost now may have opened a map that gave the barred cell up, and served its
@@ -121,8 +123,8 @@ static void begin_wait(struct mover *m)
         }
         if (peer->member && !peer->has_recovery) {
             mover_note(m,
-                       "warning: %.*s has replicas before 0.5.0, and won't notice a lost cell that "
-                       "runs during the wait; keep the lost cells stopped",
+                       "warning: %.*s has replicas before 0.5.0, so only this command can notice a "
+                       "lost cell that runs during the wait; keep the lost cells stopped",
                        SHOWN(peer->cell.name));
         }
         if (peer->cell.is_waiting) {
@@ -132,6 +134,39 @@ static void begin_wait(struct mover *m)
                        SHOWN(peer->cell.name), SHOWN(peer->cell.name));
         }
     }
+}
+
+static void watch_from(struct mover *m, struct peer *first);
+
+static void watch_all(struct mover *m)
+{
+    watch_from(m, m->peers);
+}
+
+static void on_watched(struct mover *m)
+{
+    if (m->answered && m->report.cell == m->asked->cell.id) {
+        refuse_after_run(m, m->asked, /* is_certain= */ true);
+    } else {
+        watch_from(m, m->asked + 1);
+    }
+}
+
+/* Asks the silent lost cells in turn, until the next survey is due. */
+static void watch_from(struct mover *m, struct peer *first)
+{
+    if (m->now_ms >= m->survey_at_ms) {
+        mover_survey(m);
+        return;
+    }
+    for (struct peer *peer = first; peer < m->peers + m->peers_count; peer++) {
+        if (peer->lost && peer->cell.presence == MOVER_SILENT &&
+            !group_endpoints_detached(peer->cell.endpoints)) {
+            mover_send_once(m, peer, (struct group_order){.step = GROUP_LOOK}, on_watched);
+            return;
+        }
+    }
+    mover_wait(m, min_of((uint64_t)WATCH_MS, m->survey_at_ms - m->now_ms), watch_all);
 }
 
 /* The survey after each interval notices a voided mark early. */
@@ -144,7 +179,8 @@ static bool count_down(struct mover *m)
     mover_note(m, "waiting %" PRIu64 " s until no client holds a lock of the lost cell",
                (left_ms + 999) / 1000);
     mover_progress(m);
-    mover_wait(m, (left_ms - 1) % NOTE_MS + 1, mover_survey);
+    m->survey_at_ms = m->now_ms + (left_ms - 1) % NOTE_MS + 1;
+    watch_all(m);
     return true;
 }
 
@@ -195,7 +231,7 @@ static bool mark_and_wait(struct mover *m, struct bytes lost)
         struct peer *peer = m->change.peers[i];
         const struct group_mark *mark = &peer->recovery.mark;
         if (needs_mark(peer) && is_waiting && has_other_mark(m, peer)) {
-            refuse_after_void(m, lost);
+            refuse_after_run(m, first_lost(m), /* is_certain= */ lost.size == sizeof(uint64_t));
             return true;
         }
         if (needs_mark(peer) && !group_mark_covers(mark, mark->count, lost)) {

@@ -279,7 +279,7 @@ def run_during_the_minute(stack: ExitStack, readmits: bool) -> Iterator[None]:
             group.kill("west")
         command.process.send_signal(signal.SIGCONT)
         errors = command.end(CONFLICT)
-        assert ("the cell west ran during the wait" if is_brief else "answers") in errors, errors
+        assert "the cell west ran during the wait" in errors, errors
     assert group.json("group", "show")["epoch"] == before
     group.ctl("put", "/ls/prod/east/file", "both", "/ls/prod/west/file", "both")
     assert len(holders.tokens()) == 1

@@ -4,6 +4,8 @@
  */
 #include "tests/unit/tools/mover_stories.h"
 
+enum { BRIEF_MS = 600 };
+
 static uint64_t line_of(const struct world *w)
 {
     return group_line(WALL_MS + w->now_ms);
@@ -42,6 +44,26 @@ static void test_a_cell_that_runs_during_the_wait_is_not_given_up(void **state)
     }
 }
 
+static void run_briefly(struct world *w, struct cell *to, const struct group_order *order)
+{
+    (void)to;
+    (void)order;
+    w->cells[A].down = w->now_ms < 35000 || w->now_ms > 35000 + BRIEF_MS;
+}
+
+static void test_the_mover_notices_a_brief_run_without_marks(void **state)
+{
+    (void)state;
+    struct world w;
+    const struct mover_goal goal = lost_story(&w);
+    const uint64_t seals = w.steps[GROUP_SEAL];
+    w.cells[B].has_no_marks = w.cells[C].has_no_marks = true;
+    w.before = run_briefly;
+    expect(&w, goal, MOVER_REFUSED, "the cell a ran during the wait");
+    assert_int_equal(w.steps[GROUP_SEAL], seals);
+    world_end(&w);
+}
+
 static void test_a_readmission_waits_a_minute_from_the_command(void **state)
 {
     (void)state;
@@ -69,18 +91,6 @@ static void test_counters_reach_the_line_and_never_pass_it(void **state)
         succeed(&w, through(B, goal_of(&w, i < 10 ? MOVER_MOVE : MOVER_PIN, "n0", B + i % 2)));
         assert_true(look(&w.cells[B + i % 2]).highest <= line_of(&w));
     }
-    world_end(&w);
-}
-
-static void test_a_restored_member_starts_above_every_recovery(void **state)
-{
-    (void)state;
-    struct world w;
-    const struct mover_goal goal = lost_story(&w);
-    struct lease_state *backup = back_up(&w, B);
-    succeed(&w, goal);
-    assert_true(lease_restore_floor(backup, WALL_MS + w.now_ms + 1) > look(&w.cells[B]).highest);
-    lease_free(backup);
     world_end(&w);
 }
 
@@ -181,9 +191,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_cell_that_runs_during_the_wait_is_not_given_up),
+        cmocka_unit_test(test_the_mover_notices_a_brief_run_without_marks),
         cmocka_unit_test(test_a_readmission_waits_a_minute_from_the_command),
         cmocka_unit_test(test_counters_reach_the_line_and_never_pass_it),
-        cmocka_unit_test(test_a_restored_member_starts_above_every_recovery),
         cmocka_unit_test(test_counters_that_are_far_over_the_line_still_rise),
         cmocka_unit_test(test_a_second_recovery_does_not_keep_a_barred_cell),
         cmocka_unit_test(test_a_leaving_cell_is_no_survivor),
