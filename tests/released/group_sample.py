@@ -6,6 +6,7 @@
 
 makes tests/released/groups/RELEASE.tar.xz.  It has the stores of two cells of one replica, and a
 backup of each.  The cells were killed in the middle of a move: `flying` is given, and not taken.
+From format level 14 on, both require standing, and east has marked a lost cell.
 
 The stored map has the addresses of the run that made the sample.  So tests must open it with the
 bare protocol only, which follows no map.
@@ -13,9 +14,11 @@ bare protocol only, which follows no map.
 
 from __future__ import annotations
 
+import base64
 import functools
 import json
 import pathlib
+import struct
 import sys
 import tarfile
 from typing import Any, Iterable
@@ -24,7 +27,7 @@ sys.dont_write_bytecode = True
 
 import sample
 from harness.cell import Cell
-from harness.group import COMMITTED, Group, look
+from harness.group import COMMITTED, Group, administrator, look, wait_for_first_yes
 from harness.holding import claims, lockctl
 from harness.phases import stop_at
 from harness.rpc import CellClient, RpcError
@@ -35,6 +38,7 @@ FOLDER = sample.FOLDER / "groups"
 CELLS = ("east", "west")
 DIRECTORIES = ("stays", "pinned", "arrived", "flying")
 NODES = ("file", "closed", "alive", "expires", "missing")
+LEVEL_MARKS, GROUP_LOOK, GROUP_MARK, LOST_CELL = 14, 1, 24, 0x1057
 
 
 @functools.cache
@@ -96,6 +100,32 @@ def hold(group: Group, directory: str) -> dict[str, Any]:
     return {"token": token, "east": session.credential, "west": partner.credential}
 
 
+def send_order(cell: Cell, method: str, step: int, data: bytes = b"") -> bytes:
+    """Returns the encoded report."""
+    cell_id = int(cell.master().status()["cell_id"], 16)
+    order = struct.pack(">BBQ45xI", 1, step, cell_id, len(data)) + data
+    with administrator(cell) as client:
+        result = client.read(method, content_base64=base64.b64encode(order).decode())
+    return (result["content"].encode() if "content" in result
+            else base64.b64decode(result["content_base64"]))
+
+
+def read_mark(cell: Cell) -> str:
+    """The mark of one cell, with which the answer to GROUP_LOOK ends."""
+    return send_order(cell, "group.query", GROUP_LOOK)[-18:].hex()
+
+
+def mark(group: Group) -> str | None:
+    if group.root.master().status()["level"] < LEVEL_MARKS:
+        return None
+    for cell in group.cells.values():
+        wait_for_first_yes(cell)
+    send_order(group.root, "group.order", GROUP_MARK, struct.pack(">Q", LOST_CELL))
+    marked = read_mark(group.root)
+    assert marked.endswith(f"{LOST_CELL:016x}"), marked
+    return marked
+
+
 def write_archive(target: pathlib.Path, answers: pathlib.Path, cells: Iterable[Cell]) -> None:
     """Packs the answers, and the store and the backup of each cell."""
     target.parent.mkdir(exist_ok=True)
@@ -122,7 +152,7 @@ def make(release: str) -> bool:
         group.ctl("group", "pin", "pinned", "west")
         holders = {directory: hold(group, directory) for directory in ("arrived", "flying")}
         group.ctl("group", "move", "arrived", "west")
-        flying = read_directory(east, "flying")
+        flying, marked = read_directory(east, "flying"), mark(group)
         with lockctl(east, "group", "move", "flying", "west") as mover:
             stop_at(group, mover, "given")
         cells = {name: read_cell(group[name]) for name in CELLS}
@@ -133,7 +163,8 @@ def make(release: str) -> bool:
             group.ctl("backup", cell.folder / "backup", endpoints=cell.endpoints)
         group.kill()
         answers = east.folder / "answers.json"
-        answers.write_text(json.dumps({"cells": cells, "holders": holders, "flying": flying}))
+        answers.write_text(json.dumps(
+            {"cells": cells, "holders": holders, "flying": flying, "mark": marked}))
         write_archive(FOLDER / f"{release}.tar.xz", answers, (east, west))
     return True
 

@@ -19,7 +19,7 @@ import wrapper_sample
 import znode_sample
 from harness import zookeeper as zk
 from harness.cell import Cell
-from harness.group import Group, look
+from harness.group import Group, look, restart_unlinked
 from harness.holding import claims
 from harness.protection import USER
 from harness.rpc import Closed, RpcError
@@ -225,7 +225,13 @@ def check_group(archive):
         answers = unpack_group(archive, group)
         for cell in group.cells.values():
             command(cell.replicas[0], "adopt")
-        group.restart_killed()
+        if answers.get("mark") is None:
+            group.restart_killed()
+        else:
+            for cell in group.cells.values():
+                restart_unlinked(cell)
+                assert not cell.master().status().get("group_never_confirmed")
+            assert group_sample.read_mark(group.root) == answers["mark"]
         for name, cell in group.cells.items():
             compare(answers["cells"][name], group_sample.read_cell(cell), name)
 
