@@ -197,6 +197,19 @@ void disasters_wait_begun(struct group *g)
     g->disasters->holds_declared = false;
 }
 
+static bool is_joining(const struct cell *joiner)
+{
+    const struct group *g = joiner->group;
+    struct group_map next;
+    for (const struct cell *c = g->cells; c < g->cells + CELLS_MAX; c++) {
+        if (machine_of(c)->role == MACHINE_CURRENT && lease_group_next_map(c->state, &next) &&
+            group_cell_by_id(&next, joiner->id) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Unless the faults pause, the mover may die at any step.  Returns true if it has succeeded. */
 static bool run_command(struct group *g, struct mover_goal goal)
 {
@@ -206,7 +219,7 @@ static bool run_command(struct group *g, struct mover_goal goal)
     for (struct cell *c = g->cells; c < g->cells + CELLS_MAX; c++) {
         /* The map of an old backup may lead the mover to any earlier cell. */
         if (machine_of(c)->role == MACHINE_DECLARED &&
-            (disasters_is_member(c) || goal.no_survivor)) {
+            (disasters_is_member(c) || is_joining(c) || goal.no_survivor)) {
             stop(c);
             g->disasters->holds_declared = true;
         }
