@@ -22,6 +22,7 @@
 #include "lockd/core/first_admin.h"
 #include "lockd/boot/owner.h"
 #include "lockd/store/backup.h"
+#include "paxos/base/min_max.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -33,6 +34,9 @@
 #include <unistd.h>
 
 enum { NEW_CELL_EPOCH_IDS = 0xffff }; /* The highest replica id that an epoch can contain. */
+
+/* A year's rise of the line.  Data that seems older was probably written under a wrong clock. */
+#define LEAD_KEPT_MAX (UINT64_C(1) << 46)
 
 /* ------------------------------------------------------------------ the state */
 
@@ -177,6 +181,18 @@ static void visit_rows(void *source, void (*visit)(void *context, const struct l
     lease_rows_all(source, visit, context);
 }
 
+/* The lost cell may have joined a group after the backup, and been raised to the line.  Data that
+ * is still over the line keeps its lead, so that two restores of it start at different numbers. */
+static uint64_t first_revision(const struct recovery *recovery, uint64_t wall_ms)
+{
+    const uint64_t revision = lease_position(recovery->state).revision;
+    const uint64_t line = group_line(wall_ms);
+    if (revision < line || recovery->wall_ms == 0 || recovery->wall_ms > wall_ms) {
+        return line;
+    }
+    return revision + min_of(line - group_line(recovery->wall_ms), LEAD_KEPT_MAX);
+}
+
 /* Turns the state into that of a new cell.  `round` is the highest known round of the old cell.
  * Returns a round above any that the old cell can have reached. */
 static uint64_t start_new_cell(struct recovery *recovery, uint64_t round, uint64_t wall_ms,
@@ -191,8 +207,7 @@ static uint64_t start_new_cell(struct recovery *recovery, uint64_t round, uint64
     ret_cell->revision = lease_position(recovery->state).revision;
     ret_cell->sessions = lease_counts(recovery->state).sessions;
     ret_cell->closed_ms = LEASE_SESSION_MS_MAX;
-    /* The lost cell may have joined a group after the backup, and been raised to the line. */
-    lease_convert_to_new_cell(recovery->state, group_line(wall_ms),
+    lease_convert_to_new_cell(recovery->state, first_revision(recovery, wall_ms),
                               round << 16 | NEW_CELL_EPOCH_IDS, LEASE_SESSION_MS_MAX);
     ret_cell->first_revision = lease_position(recovery->state).revision;
     ret_cell->is_open = lease_has_no_acls(recovery->state);

@@ -3,6 +3,7 @@
 is adopted, and a damaged replica fetches its state from the others."""
 
 import os
+import re
 import shutil
 import sqlite3
 import struct
@@ -207,6 +208,24 @@ def _():
         assert ok(cell.admin("get", "acl/credentials/notes")) == "not a credential"
         replica.terminate()
         assert "redential" not in ok(replica.lockd("recover", "--force"))
+
+
+@case("restore: two restores of a backup that is ahead of the clock start at different revisions")
+def _():
+    with Cell(count=1) as cell:
+        cell.start()
+        replica, backup = cell.replicas[0], cell.folder / "backup"
+        revision = (int(time.time() + 86400) << 21) + (1 << 46)  # Tomorrow's line.
+        ok(cell.admin("group", "create", "prod"))
+        ok(cell.admin("group", "add", cell.endpoints, "--above", revision))
+        ok(cell.root("backup", backup))
+        replica.terminate()
+        for _ in range(2):
+            replica.wipe()
+            text = ok(replica.lockd("restore", backup))
+            first = int(re.search(r"went from \d+ to (\d+)", text)[1])
+            assert first > revision
+            revision = first
 
 
 @case("restore: a cell restored twice from the same backup never repeats a revision")
