@@ -16,6 +16,7 @@ enum {
     /* How many times the mover lists the cells' names before it concludes that a name doesn't
      * exist.  A single listing can miss a name that is migrating at that moment. */
     MISSES_MAX = 2,
+    STANDING_POLL_MS = 200,
 };
 
 static void show(struct mover *m);
@@ -46,6 +47,18 @@ static bool change_is_under_way(struct mover *m)
     for (const struct peer *peer = m->peers; peer < m->peers + m->peers_count; peer++) {
         if (mover_is_left_sealed(peer) ||
             (peer->member && peer->cell.presence == MOVER_PRESENT && peer->cell.report.seal != 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A master that has finished an interrupted recovery didn't know `goal.above`. */
+static bool has_low_counters(const struct mover *m)
+{
+    for (const struct peer *peer = m->peers; peer < m->peers + m->peers_count; peer++) {
+        if (peer->member && peer->cell.presence == MOVER_PRESENT &&
+            peer->cell.report.highest < m->goal.above) {
             return true;
         }
     }
@@ -126,7 +139,7 @@ void mover_decide(struct mover *m)
         mover_done(m);
     } else if (!mover_make_target(m)) {
         return;
-    } else if (!mover_target_in_force(m) || change_is_under_way(m)) {
+    } else if (!mover_target_in_force(m) || change_is_under_way(m) || has_low_counters(m)) {
         mover_prepare_change(m);
     } else {
         continue_after_change(m);
@@ -232,7 +245,7 @@ static struct peer *absent_other_cell(struct mover *m, const struct group_migrat
 /* Returns an unavailable cell that prevents this name from migrating, or NULL if there is none. */
 static struct peer *obstacle(struct mover *m, const struct copy *copy)
 {
-    if (copy->to->cell.presence != MOVER_PRESENT) {
+    if (copy->to->cell.presence != MOVER_PRESENT || copy->to->cell.is_waiting) {
         return copy->to;
     }
     struct peer *absent = absent_other_cell(m, &copy->at->cell.report.outgoing);
@@ -272,6 +285,20 @@ static void end_without_name(struct mover *m)
     }
 }
 
+/* A cell that has just restarted usually waits only for a moment. */
+static void await_standing(struct mover *m, const struct peer *peer)
+{
+    m->blocked_ms = m->blocked_ms != 0 ? m->blocked_ms : m->now_ms;
+    if (m->now_ms - m->blocked_ms < m->goal.timeout_ms) {
+        mover_wait(m, STANDING_POLL_MS, mover_survey);
+    } else {
+        mover_end(m, MOVER_UNREACHABLE,
+                  "the cell %.*s waits for its group, and couldn't serve the names that are to "
+                  "move there; see 'lockctl health' for that cell, and then repeat the command",
+                  SHOWN(peer->cell.name));
+    }
+}
+
 /* Decides whether to wait, retry or finish, given that no name can be migrated now.  `absent` is an
  * unavailable cell that blocks a migration, or NULL.  `found` is true if the cells reported at
  * least one top-level name. */
@@ -281,7 +308,9 @@ static void end_migrations(struct mover *m, struct peer *absent, bool found)
     if (absent == NULL && !(is_about_one_name(m) && found)) {
         absent = first_absent_member(m);
     }
-    if (absent != NULL) {
+    if (absent != NULL && absent->cell.presence == MOVER_PRESENT) {
+        await_standing(m, absent);
+    } else if (absent != NULL) {
         mover_handle_absent(m, absent);
     } else if (skipped > 0) {
         mover_end(m, MOVER_INCOMPLETE,

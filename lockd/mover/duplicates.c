@@ -8,8 +8,7 @@
  * the higher epoch.  Two backups of one epoch have no known order.
  *
  * Otherwise a client has created the name again, after the old node was deleted or lost.  If no
- * cell was lost between the two creations, the old node was deleted on purpose.  A loss shows in
- * the instance numbers, which then skip ahead.
+ * cell was lost between the two copies, the old node was deleted on purpose.
  *
  * Neither rule holds if the group has removed or replaced the cell since its backup, because the
  * group's copy of the same node may then come from an older backup.
@@ -50,18 +49,21 @@ static bool has_lost_its_place(const struct mover *m, const struct peer *peer)
     return peer->cell.report.membership == GROUP_RESTORED && !peer->member;
 }
 
-/* A recovery raises the instance numbers to the line, which has risen for a minute since the lost
- * cell stopped.  Release 0.4.0 added LOST_LEAD_MAX to the survivors' counters instead.  Half of
- * each allows for a clock that is wrong, and for a lost cell that was ahead. */
+static uint64_t distance(uint64_t a, uint64_t b)
+{
+    return max_of(a, b) - min_of(a, b);
+}
+
+/* A recovery skips epochs.  One of release 0.4.0 instead added LOST_LEAD_MAX to the survivors'
+ * counters, which the lost cell may have passed. */
 static bool are_parted_by_loss(const struct mover *m, const struct copy *a, const struct copy *b)
 {
-    const uint64_t first = min_of(a->instance, b->instance);
-    const uint64_t last = max_of(a->instance, b->instance);
-    const uint64_t gap = last >= group_line(/* wall_ms= */ 0)
-                             ? (uint64_t)MOVER_LOST_MS / 1000 * GROUP_LINE_PER_SECOND
-                             : LOST_LEAD_MAX;
+    const bool is_created_again =
+        a->instance != 0 && b->instance != 0 && a->instance != b->instance;
+    const uint64_t epochs = distance(a->at->cell.report.epoch, b->at->cell.report.epoch);
     return has_lost_its_place(m, a->at) || has_lost_its_place(m, b->at) ||
-           (first != 0 && last - first >= gap / 2);
+           (is_created_again && (epochs >= RECOVERY_EPOCHS_MIN ||
+                                 distance(a->instance, b->instance) >= LOST_LEAD_MAX / 2));
 }
 
 static bool are_unordered(const struct copy *a, const struct copy *b)

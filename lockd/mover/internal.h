@@ -27,6 +27,8 @@ enum {
      * current, the next and one older shard map, and the cell that is contacted first. */
     MOVER_PEERS_MAX = 4 * GROUP_CELLS_MAX + 1,
     MOVER_TEXT_MAX = 1024,
+    /* A recovery skips at least this many epochs, whatever the clocks say.  That shows it later. */
+    RECOVERY_EPOCHS_MIN = 1000,
 };
 
 /* If counters are over the line, a lost cell is assumed to be at most this far ahead of the other
@@ -162,7 +164,8 @@ struct mover {
     uint64_t blocked_ms;
     unsigned retries;
     uint64_t noted_ms;
-    uint64_t survey_at_ms; /* During the wait for lost cells' leases: when to survey again. */
+    /* During the wait for lost cells' leases: when they were last asked, and the next survey. */
+    uint64_t watched_ms, survey_at_ms;
 
     /* What the mover has read from the cells since it last started over. */
     struct peer peers[MOVER_PEERS_MAX];

@@ -35,6 +35,11 @@ static const struct peer *first_lost(const struct mover *m)
     return NULL;
 }
 
+static uint64_t wall_ms(const struct mover *m)
+{
+    return m->goal.wall_ms + (m->now_ms - m->start_ms);
+}
+
 bool mover_recovers(const struct mover *m)
 {
     return first_lost(m) != NULL;
@@ -127,6 +132,13 @@ static void begin_wait(struct mover *m)
                        "lost cell that runs during the wait; keep the lost cells stopped",
                        SHOWN(peer->cell.name));
         }
+        if (group_is_over_line(peer->cell.report.highest, wall_ms(m))) {
+            mover_note(m,
+                       "warning: the fencing tokens of %.*s are ahead of this machine's clock, so "
+                       "this command adds six days' worth to them; if a clock is wrong, interrupt "
+                       "it, set the clock, and repeat it once the clock has caught up",
+                       SHOWN(peer->cell.name));
+        }
         if (peer->cell.is_waiting) {
             mover_note(m,
                        "warning: no cell has confirmed %.*s since its restart; if the group has "
@@ -140,6 +152,7 @@ static void watch_from(struct mover *m, struct peer *first);
 
 static void watch_all(struct mover *m)
 {
+    m->watched_ms = m->now_ms;
     watch_from(m, m->peers);
 }
 
@@ -152,7 +165,8 @@ static void on_watched(struct mover *m)
     }
 }
 
-/* Asks the silent lost cells in turn, until the next survey is due. */
+/* Asks the lost cells in turn, until the next survey is due.  That includes a cell whose successor
+ * answers at one of its endpoints. */
 static void watch_from(struct mover *m, struct peer *first)
 {
     if (m->now_ms >= m->survey_at_ms) {
@@ -160,13 +174,15 @@ static void watch_from(struct mover *m, struct peer *first)
         return;
     }
     for (struct peer *peer = first; peer < m->peers + m->peers_count; peer++) {
-        if (peer->lost && peer->cell.presence == MOVER_SILENT &&
+        if (peer->lost && peer->cell.presence != MOVER_PRESENT &&
             !group_endpoints_detached(peer->cell.endpoints)) {
             mover_send_once(m, peer, (struct group_order){.step = GROUP_LOOK}, on_watched);
+            m->action.is_watch = true;
             return;
         }
     }
-    mover_wait(m, min_of((uint64_t)WATCH_MS, m->survey_at_ms - m->now_ms), watch_all);
+    const uint64_t next_ms = min_of(m->watched_ms + WATCH_MS, m->survey_at_ms);
+    mover_wait(m, next_ms > m->now_ms ? next_ms - m->now_ms : 1, watch_all);
 }
 
 /* The survey after each interval notices a voided mark early. */
@@ -264,15 +280,11 @@ bool mover_await_lost_leases(struct mover *m)
 
 /* ----------------------------------------------------------------- the clock */
 
-static uint64_t wall_ms(const struct mover *m)
-{
-    return m->goal.wall_ms + (m->now_ms - m->start_ms);
-}
-
 /* Clients keep the map with the highest epoch, and may have seen maps that no backup has. */
 uint64_t mover_next_epoch(const struct mover *m)
 {
-    return max_of(m->highest_epoch + 1, mover_recovers(m) ? wall_ms(m) : 0);
+    const uint64_t recovered = max_of(wall_ms(m), m->in_force.map.epoch + RECOVERY_EPOCHS_MIN);
+    return max_of(m->highest_epoch + 1, mover_recovers(m) ? recovered : 0);
 }
 
 uint64_t mover_counter_floor(const struct mover *m)
@@ -281,10 +293,8 @@ uint64_t mover_counter_floor(const struct mover *m)
     for (uint32_t i = 0; i < m->change.count; i++) {
         highest = max_of(highest, m->change.peers[i]->cell.report.highest);
     }
-    if (!mover_recovers(m)) {
-        return highest;
-    }
-    const uint64_t lost = group_is_over_line(highest, wall_ms(m))
+    const uint64_t lost = !mover_recovers(m) ? 0
+                          : group_is_over_line(highest, wall_ms(m))
                               ? highest + LOST_LEAD_MAX
                               : group_line(wall_ms(m)) - GROUP_REVISION_GAP;
     return max_of(max_of(highest, lost), m->goal.above);

@@ -100,8 +100,7 @@ struct mover_goal {
 
     bool lost; /* MOVER_REMOVE: the cell has stopped permanently, and its data is abandoned. */
     uint64_t wall_ms; /* The Unix time at the first mover_next(). */
-    /* A change that gives up cells raises all counters above this number too. */
-    uint64_t above;
+    uint64_t above;   /* The counters of all members are to exceed this number. */
     /* How long to wait for a lost cell's leases to expire.  Default: MOVER_LOST_MS. */
     uint32_t lost_ms;
 
@@ -151,6 +150,9 @@ struct mover_action {
     /* MOVER_SEND: the request for the cell.  Send it with the RPC method group.query if
      * group_is_query(order.step) is true, and otherwise with group.order. */
     struct group_order order;
+    /* MOVER_SEND: the mover only checks that the lost cell `id` has no master at any endpoint.  The
+     * caller may find that out in a faster way, and pass a report that has only `cell`. */
+    bool is_watch;
     struct bytes source; /* MOVER_COPY_ACLS: the endpoints of the cell to copy from. */
     uint64_t source_id;
     /* MOVER_COPY_ACLS: the receiving cell isn't a member yet, so its own access lists must not be

@@ -14,14 +14,15 @@ from drills import Holders, Recovery, drill
 from harness.cell import STEADY
 from harness.group import Group, wait_for_first_yes, wait_for_level
 from harness.outcome import fails, ok
-from harness.programs import run
+from harness.programs import BUILD, run
 from harness.protection import ADMIN
 from harness.tap import Skip, wait_for
+from harness.user import give_away
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 RELEASE = "b2909a1e"
 LEVEL_STANDING = 14
-UNAVAILABLE, BUSY = 69, 75
+CONFLICT, UNAVAILABLE, BUSY = 65, 69, 75
 AHEAD = "the group's fencing tokens are ahead of the clock"
 
 
@@ -115,3 +116,23 @@ drill("a group of 0.4.0 serves during its upgrade, and then waits after a full r
     functools.partial(upgrade, is_ahead=False))
 drill("a group of 0.4.0 with tokens ahead of the clock is upgraded too, and health warns")(
     functools.partial(upgrade, is_ahead=True))
+
+
+@drill("a readmission refuses if replicas of 0.4.0 run beside their restored successor")
+def _(stack: ExitStack) -> Iterator[None]:
+    group = stack.enter_context(Group("east", **STEADY))
+    group.count = 3
+    east, west = group.root, group.new_cell("west")
+    form_with_release(group)
+    yield
+    backup, (first, *others) = west.folder / "backup", west.replicas
+    ok(west.root("backup", backup))
+    group.kill("west")
+    first.wipe()
+    give_away(BUILD, backup)
+    ok(first.lockd("restore", backup))
+    first.start()
+    command = Recovery(stack, east, "add", first.client)
+    for replica in others:
+        replica.start(binary=released() / "lockd" / "lockd")
+    assert "the cell west ran during the wait" in command.end(CONFLICT)

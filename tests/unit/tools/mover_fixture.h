@@ -27,6 +27,7 @@ struct cell {
     struct lease_state *l;
     uint64_t id;
     bool down;
+    bool is_waiting;
     bool has_no_marks; /* The cell is below PAXOS_LEVEL_STEPS. */
 };
 
@@ -35,6 +36,7 @@ struct world {
     unsigned names;   /* The files n0, n1 and so on; each has its name as content. */
     unsigned watched; /* This many of the files are checked never to have two cells. */
     uint64_t now_ms, last_id;
+    uint64_t clock_ahead_ms; /* Of the next movers' machine. */
     struct rng rng;
     unsigned loss_percent; /* The chance of losing an order, and of losing its answer. */
     bool lists_no_instances; /* The cells answer like release 0.4.0. */
@@ -111,7 +113,8 @@ static inline struct group_report tell(struct cell *cell, const struct group_ord
     struct group_report report;
     assert_true(group_report_decode(bytes_of(answer, out.size), &report));
     if (order->step == GROUP_LOOK && !cell->has_no_marks) {
-        const struct group_recovery recovery = lease_group_recovery(cell->l);
+        struct group_recovery recovery = lease_group_recovery(cell->l);
+        recovery.is_waiting = cell->is_waiting;
         group_recovery_encode(&recovery, &in);
         report.recovery = bytes_of(encoded, in.size);
     }
@@ -192,7 +195,7 @@ enum { KILLED = -1 };
 /* Returns the outcome, or KILLED if the mover hasn't ended after this many orders. */
 static inline int run_for(struct world *w, struct mover_goal goal, uint64_t orders)
 {
-    goal.wall_ms = WALL_MS + w->now_ms;
+    goal.wall_ms = WALL_MS + w->now_ms + w->clock_ahead_ms;
     struct mover *m = mover_create(&goal);
     assert_non_null(m);
     const uint64_t last = w->orders + orders;

@@ -79,6 +79,23 @@ static void restore_after_giving_up_another(struct world *w)
     restore_open(w, B, backup);
 }
 
+/* n0 is lost in a second recovery.  The first one's clock was so far ahead that the second one
+ * hardly raises the counters. */
+static void restore_after_two_recoveries(struct world *w)
+{
+    form(w, 4, 0);
+    w->clock_ahead_ms = MOVER_LOST_MS - 1000;
+    succeed(w, giving_up(w, C));
+    must(w->cells[owner(w, "n0")].l, put("n0", "n0"));
+    succeed(w, goal_of(w, MOVER_PIN, "n0", B));
+    struct lease_state *backup = back_up(w, B);
+    succeed(w, goal_of(w, MOVER_PIN, "n0", D));
+    w->clock_ahead_ms = 0;
+    succeed(w, giving_up(w, D));
+    succeed(w, goal_of(w, MOVER_PIN, "n0", A));
+    restore_open(w, B, backup);
+}
+
 static void (*const mishaps[])(struct world *) = {restore_after_giving_up, restore_after_replacing,
                                                   restore_after_giving_up_another};
 
@@ -102,6 +119,16 @@ static void test_a_name_that_was_created_again_is_refused_at_once(void **state)
         assert_served(&w, "again");
         world_end(&w);
     }
+}
+
+static void test_a_loss_shows_although_the_clocks_differ(void **state)
+{
+    (void)state;
+    struct world w;
+    restore_after_two_recoveries(&w);
+    create_again(&w);
+    expect(&w, adding(&w, B), MOVER_REFUSED, "n0: both");
+    world_end(&w);
 }
 
 static void create_before_seal(struct world *w, struct cell *to, const struct group_order *order)
@@ -302,6 +329,7 @@ int main(void)
         cmocka_unit_test(test_an_outdated_copy_needs_no_consent),
         cmocka_unit_test(test_a_name_that_was_deleted_on_purpose_needs_no_consent),
         cmocka_unit_test(test_the_group_may_have_its_copy_from_an_older_backup),
+        cmocka_unit_test(test_a_loss_shows_although_the_clocks_differ),
         cmocka_unit_test(test_cells_that_list_no_instance_numbers),
         cmocka_unit_test(test_the_backup_with_the_higher_epoch_keeps_the_name),
         cmocka_unit_test(test_the_operator_orders_backups_of_one_epoch),

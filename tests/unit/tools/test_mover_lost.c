@@ -110,6 +110,31 @@ static void test_counters_that_are_far_over_the_line_still_rise(void **state)
     world_end(&w);
 }
 
+static void test_a_repeated_command_raises_the_counters_that_a_master_has_left_low(void **state)
+{
+    (void)state;
+    struct world w;
+    struct mover_goal goal = readmit_story(&w);
+    succeed(&w, goal);
+    goal.above = FLOOR + (UINT64_C(1) << 45);
+    succeed(&w, goal);
+    assert_true(look(&w.cells[A]).highest > goal.above && look(&w.cells[C]).highest > goal.above);
+    expect(&w, giving_up(&w, C, B), MOVER_DONE, "are ahead of this machine's clock");
+    world_end(&w);
+}
+
+static void test_no_name_moves_into_a_waiting_cell(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 2, NAMES);
+    succeed(&w, goal_of(&w, MOVER_MOVE, "n0", A));
+    w.cells[B].is_waiting = true;
+    expect(&w, goal_of(&w, MOVER_MOVE, "n0", B), MOVER_UNREACHABLE, "b waits for its group");
+    assert_int_equal(owner(&w, "n0"), A);
+    world_end(&w);
+}
+
 /* B opens the map without A, and is lost.  Then A comes back. */
 static void test_a_second_recovery_does_not_keep_a_barred_cell(void **state)
 {
@@ -195,6 +220,8 @@ int main(void)
         cmocka_unit_test(test_a_readmission_waits_a_minute_from_the_command),
         cmocka_unit_test(test_counters_reach_the_line_and_never_pass_it),
         cmocka_unit_test(test_counters_that_are_far_over_the_line_still_rise),
+        cmocka_unit_test(test_a_repeated_command_raises_the_counters_that_a_master_has_left_low),
+        cmocka_unit_test(test_no_name_moves_into_a_waiting_cell),
         cmocka_unit_test(test_a_second_recovery_does_not_keep_a_barred_cell),
         cmocka_unit_test(test_a_leaving_cell_is_no_survivor),
         cmocka_unit_test(test_no_map_is_derived_from_a_seal_that_can_never_open),

@@ -20,6 +20,9 @@
 enum {
     /* How long one attempt to send a request waits for the cell to have a master. */
     FAIL_OVER_MS = 2000,
+    /* How long a look at a lost cell waits for hosts that don't answer.  Hosts that boot meanwhile
+     * are found only by the next look, because TCP repeats its first packet after a second. */
+    WATCH_MS = 1000,
     SLEEP_MS_MAX = 500,
 };
 
@@ -49,6 +52,12 @@ static enum exit_code send_order(struct drive *d, const struct mover_action *act
     struct remote *r = find(d, action->id, action->endpoints);
     if (r == NULL) {
         return EXIT_OTHER;
+    }
+    if (action->is_watch) {
+        const struct group_report found = {.cell = action->id};
+        const bool runs = remote_has_master(r, action->id, WATCH_MS);
+        mover_receive(d->mover, clock_now_ms(), runs ? &found : NULL);
+        return EXIT_DONE;
     }
     struct writer w = writer_over(d->order, sizeof d->order);
     group_order_encode(&action->order, &w);

@@ -84,8 +84,8 @@ static const struct option_row group_options[] = {
              "repeated"},
     {"above", .argument = "TOKEN", .take = take_above, .max = ABOVE_MAX, .rank = 1,
      .verbs = {"add", "remove"},
-     .help = "when cells are readmitted or given up, also raise all fencing tokens above TOKEN; "
-             "needed only if lockctl health has asked for it"},
+     .help = "also raise all fencing tokens above TOKEN; needed only when cells are readmitted or "
+             "given up, and lockctl health has asked for it"},
     {"remove", SETS_FLAG(struct group_command, removes_pin), .verbs = {"pin"},
      .help = "remove the pin, and move NAME to its default cell"},
     {"max-pause", .argument = "D", SETS_DURATION(struct group_command, goal.freeze_ms), .min = 1,

@@ -295,21 +295,40 @@ bool remote_responds(const struct remotes *all, const char *endpoints)
     return responds;
 }
 
+/* Returns 0 if the replica hasn't answered, or hasn't joined a cell yet. */
+static uint64_t cell_id_of(const struct view *view)
+{
+    uint64_t id = 0;
+    return view->answered && group_parse_number(bytes_of(view->status->cell_id.data,
+                                                         view->status->cell_id.size),
+                                                16, &id)
+               ? id
+               : 0;
+}
+
 const char *remote_foreign_endpoint(struct remote *r)
 {
     struct cell_status s;
     const char *foreign = NULL;
     cell_status_take(r->cell, clock_now_ms() + r->all->ctl->timeout_ms, &s);
     for (size_t i = 0; i < s.count && foreign == NULL; i++) {
-        const struct wire_status *status = s.views[i].status;
-        /* The cell id that the replica reports; 0 if the replica hasn't joined a cell yet. */
-        uint64_t id = 0;
-        if (s.views[i].answered &&
-            group_parse_number(bytes_of(status->cell_id.data, status->cell_id.size), 16, &id) &&
-            id != 0 && id != r->id) {
+        const uint64_t id = cell_id_of(&s.views[i]);
+        if (id != 0 && id != r->id) {
             foreign = cell_endpoint(r->cell, i);
         }
     }
     cell_status_free(&s);
     return foreign;
+}
+
+bool remote_has_master(struct remote *r, uint64_t id, uint64_t wait_ms)
+{
+    struct cell_status s;
+    bool found = false;
+    cell_status_take(r->cell, clock_now_ms() + wait_ms, &s);
+    for (size_t i = 0; i < s.count && !found; i++) {
+        found = cell_id_of(&s.views[i]) == id && wire_is_master(s.views[i].status);
+    }
+    cell_status_free(&s);
+    return found;
 }

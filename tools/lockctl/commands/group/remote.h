@@ -53,6 +53,10 @@ enum exit_code remote_describe(struct remote *r, struct remote_facts *ret_facts)
  * which a different cell answers, or NULL if there is none.  Call remote_describe() first. */
 const char *remote_foreign_endpoint(struct remote *r);
 
+/* Asks all endpoints in parallel for up to `wait_ms`.  Returns true if one of them is the master of
+ * the cell `id`, whatever answers at the others. */
+bool remote_has_master(struct remote *r, uint64_t id, uint64_t wait_ms);
+
 /* Sends a request to the cell's master, and retries across a fail-over for up to `wait_ms`, so the
  * request may be executed more than once.  The reply is valid until the next call.  Returns false
  * if no master gave a final answer; remote_trouble() then has the reason. */
