@@ -144,6 +144,8 @@ struct call {
     /* In a group: the number of an earlier command to the same top-level name that got `moved`
      * while this one was unanswered; 0: none.  See libclient/group/late_copy.c. */
     uint64_t behind_moved;
+    /* For a cross-cell transaction: when a further `paused` makes it stall; 0 before the first. */
+    uint64_t stalls_at_ms;
     uint32_t retries;
     uint32_t refusals; /* The number of backoffs after `moved` or `paused`. */
     char *last_refusal; /* The cell's text for the last of them, or NULL.  The call owns it. */

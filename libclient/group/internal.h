@@ -250,12 +250,12 @@ bool late_copy_answered(struct call *c, uint64_t now_ms, const struct wire_reply
 
 /* ------------------------------------------------------------------- stall.c */
 
-/* Returns whether the reply is the error `paused`, for a reason that may last for an outage. */
-bool reply_stalls(const struct wire_reply *reply);
+/* Takes a reply with the error `paused`.  Returns whether the pause may last for an outage. */
+bool stall_note_pause(struct call *c, uint64_t now_ms, const struct wire_reply *reply);
 /* Returns whether the program can't rely on the order between this call of a session and later
  * calls: a thread or task is waiting for it, or it runs in the background. */
 bool call_is_independent(const struct call *c);
-/* Call after a reply for which reply_stalls() is true, when the call is detached.  Lets the
+/* Call after a reply for which stall_note_pause() is true, when the call is detached.  Lets the
  * session's later commands pass, as far as that keeps the order of pipelined calls. */
 void stall_on_refused(struct call *c);
 /* Call periodically while the engine's cell is unreachable.  Keeps the calls that wait for that

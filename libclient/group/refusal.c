@@ -272,7 +272,7 @@ void refusal_paused(struct call *c, uint64_t now_ms, const struct wire_reply *re
             return;
         }
     }
-    if (reply_stalls(reply)) {
+    if (stall_note_pause(c, now_ms, reply)) {
         stall_on_refused(c);
     }
     name_fifo_renumber(c, now_ms);

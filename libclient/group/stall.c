@@ -22,11 +22,17 @@ enum {
     /* A cell suggests a delay of this length or more if it can't expect the pause to end soon.  For
      * a migration, or a transaction that is making progress, the delay is shorter. */
     STALL_RETRY_MS = 100,
+    /* During an outage, cross-cell transactions can keep displacing each other, and each is told of
+     * only a short pause.  So one that has been paused for this long stalls too. */
+    STALL_TRANSACTION_MS = 500,
 };
 
-bool reply_stalls(const struct wire_reply *reply)
+bool stall_note_pause(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
-    return reply->error == WIRE_PAUSED && reply->retry_ms >= STALL_RETRY_MS;
+    if (c->stalls_at_ms == 0 && request_needs_twophase(&c->request)) {
+        c->stalls_at_ms = c->sent_ms + STALL_TRANSACTION_MS;
+    }
+    return reply->retry_ms >= STALL_RETRY_MS || (c->stalls_at_ms != 0 && now_ms >= c->stalls_at_ms);
 }
 
 /* ------------------------------------------------------------- stepping aside */

@@ -265,6 +265,23 @@ static void test_other_threads_pass_a_transaction_at_a_dead_cell(void **state)
     assert_int_equal(second.outcome.times, 0);
 }
 
+static void test_other_threads_pass_a_transaction_that_is_paused_again_and_again(void **state)
+{
+    struct cells *g = *state;
+    struct thread first = {0}, second = {0};
+    struct lockd_session *s = session_of_threads(g);
+    write_to_both(g, s, &first.outcome);
+    write_to(g, s, OTHER, &second.outcome);
+    for (int i = 0; i < 2; i++) {
+        const struct wire_request *txn = awaited(g, EAST, OP_NODE_TXN);
+        pass(g, 300);
+        answer_paused(g, EAST, txn, /* bind= */ 0);
+    }
+    answer_ok(g, WEST, got_put(g, OTHER));
+    assert_outcome(&second.outcome, LOCKD_OK);
+    assert_int_equal(first.outcome.times, 0);
+}
+
 /* Commits a transaction, and begins a write that must wait until WEST has applied it. */
 static void write_after_commit(struct cells *g, struct lockd_session *s, struct outcome *o)
 {
@@ -311,6 +328,7 @@ int main(void)
         GROUP_TEST(test_withdrawal_that_comes_too_late_repeats_nothing),
         GROUP_TEST(test_number_stays_while_a_pipelined_write_could_overtake),
         GROUP_TEST(test_other_threads_pass_a_transaction_at_a_dead_cell),
+        GROUP_TEST(test_other_threads_pass_a_transaction_that_is_paused_again_and_again),
         GROUP_TEST(test_threads_pass_a_stalled_barrier),
         GROUP_TEST(test_pipelined_write_waits_for_a_stalled_barrier),
     };
