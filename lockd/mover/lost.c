@@ -293,11 +293,10 @@ uint64_t mover_counter_floor(const struct mover *m)
     for (uint32_t i = 0; i < m->change.count; i++) {
         highest = max_of(highest, m->change.peers[i]->cell.report.highest);
     }
-    const uint64_t lost = !mover_recovers(m) ? 0
-                          : group_is_over_line(highest, wall_ms(m))
+    const uint64_t lost = group_is_over_line(highest, wall_ms(m))
                               ? highest + LOST_LEAD_MAX
                               : group_line(wall_ms(m)) - GROUP_REVISION_GAP;
-    return max_of(max_of(highest, lost), m->goal.above);
+    return max_of(max_of(highest, mover_recovers(m) ? lost : 0), m->goal.above);
 }
 
 bool mover_await_line(struct mover *m, uint64_t counter)
