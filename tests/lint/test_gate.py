@@ -188,7 +188,7 @@ class Parts(Tree):
                     system="cached_case one -- echo a; cached_case two -- echo a")
         output = self.call("tools/test.sh", "--all", status=1)
         self.assertIn("\nok - two # cached\n", output)
-        self.assertRegex(output, r"\n1 cases are cached.*\n5 passed, 1 failed, 1 skipped\n\Z")
+        self.assertRegex(output, r"\n1 cases are cached.*\n6 passed, 1 failed, 1 skipped\n\Z")
 
     def test_part_that_ends_early_fails(self):
         self.define(compat='named_case first true; echo "$unset"')
