@@ -150,8 +150,8 @@ struct lease_delay {
     uint32_t delay_ms;
 };
 
-/* The lock-delays that the last lease_apply() started, in order. One with `delay_ms` 0 has left
- * for another cell instead. Borrowed until the next lease_apply(). */
+/* The lock-delays that the last lease_apply() started, in order. One with `delay_ms` 0 has instead
+ * left for another cell, or was deleted with its node. Borrowed until the next lease_apply(). */
 const struct lease_delay *lease_delays_begun(const struct lease_state *l, uint32_t *ret_count);
 
 /* A file that is deleted when it was not written for a time; see lease/state/timer.h. */

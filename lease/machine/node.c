@@ -98,6 +98,8 @@ static void delete_node(struct lease_state *l, const struct lease_at *at,
         struct claim *claim = node->lock->first;
         if (claim->state == CLAIM_WAITS) {
             outcome_settle(l, at, claim, LEASE_NO_NODE);
+        } else if (claim->state == CLAIM_DELAYED) { /* It failed after a prepared deletion. */
+            lock_note_delay_gone(l, claim);
         }
         lock_remove_claim(l, at, claim->state == CLAIM_DELAYED ? NULL : session, claim);
         if (!l->is_txn) {

@@ -437,6 +437,12 @@ static void note_delay(struct lease_state *l, const struct claim *claim)
     l->delays[l->delays_count++] = lock_delay(claim);
 }
 
+void lock_note_delay_gone(struct lease_state *l, const struct claim *claim)
+{
+    note_delay(l, claim);
+    l->delays[l->delays_count - 1].delay_ms = 0;
+}
+
 const struct lease_delay *lease_delays_begun(const struct lease_state *l, uint32_t *ret_count)
 {
     *ret_count = l->delays_count;
@@ -468,8 +474,7 @@ void lock_export_claim(struct lease_state *l, struct claim *claim)
 {
     struct session *session = NULL;
     if (claim->state == CLAIM_DELAYED) {
-        note_delay(l, claim);
-        l->delays[l->delays_count - 1].delay_ms = 0;
+        lock_note_delay_gone(l, claim);
     } else {
         session = session_find(l, claim->session);
         tree_remove(&session->claims, &claim->by_handle);

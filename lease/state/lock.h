@@ -148,6 +148,9 @@ void lock_import_claim(struct lease_state *l, struct session *session, struct cl
 void lock_fail_holder(struct lease_state *l, const struct lease_at *at, struct session *session,
                       struct claim *claim);
 
+/* Reports through lease_delays_begun() that a delayed claim is about to be removed early. */
+void lock_note_delay_gone(struct lease_state *l, const struct claim *claim);
+
 /* Grants the lock to waiters from the head of the queue on, as long as they are compatible with
  * the holders. A waiter whose principal may no longer write the node gets LEASE_DENIED instead.
  * Deletes the node if that leaves it abandoned. A reservation puts both off until it ends.

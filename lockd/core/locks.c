@@ -127,7 +127,7 @@ void locks_count_delays(struct service *s, const struct lease_command *command,
     uint32_t count = 0;
     const struct lease_delay *begun = lease_delays_begun(s->state, &count);
     for (uint32_t i = 0; i < count; i++) {
-        if (begun[i].delay_ms == 0) { /* It has moved to another cell. */
+        if (begun[i].delay_ms == 0) { /* It has moved to another cell, or was deleted. */
             keeper_delay_ended(s->keeper, begun[i].instance, begun[i].number);
         } else {
             keeper_delay_begun(s->keeper, &begun[i], s->now_ms);

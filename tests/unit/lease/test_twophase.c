@@ -173,6 +173,9 @@ static void a_holder_deletes_its_node_although_it_has_expired(void **state)
     assert_ok(cell, expire_session(1, /* epoch= */ 0));
     assert_int_equal(lease_counts(cell->l).delayed, 1);
     assert_ok(cell, commit_of(voted));
+    uint32_t count = 0;
+    const struct lease_delay *gone = lease_delays_begun(cell->l, &count);
+    assert_true(count == 1 && gone->delay_ms == 0);
     assert_content(cell, "b/f", NULL);
 }
 
