@@ -134,12 +134,25 @@ void mover_send(struct mover *m, struct peer *to, struct group_order order, move
     m->until_answered = true;
 }
 
+/* A large directory may stall its cells for a good part of the pause that is allowed.  So may an
+ * OPEN that unpacks one, although the operator has then named no pause. */
+static uint64_t stall_ms(const struct mover *m)
+{
+    enum { NODE_BYTES_MIN = 64 }; /* In a payload, roughly. */
+    if (m->order.step != GROUP_OPEN || m->order.open.adopt == 0) {
+        return m->migration.large ? m->goal.freeze_ms : 0;
+    }
+    const struct group_report *report = &m->asked->cell.report;
+    const uint64_t bytes =
+        ((uint64_t)report->outgoing.pieces + report->incoming.pieces) * GROUP_PIECE_MAX;
+    const struct group_size size = {.nodes = bytes / NODE_BYTES_MIN, .bytes = bytes};
+    return m->goal.freeze_ms + group_size_pause_ms(size);
+}
+
 static void handle_no_answer(struct mover *m)
 {
     const struct mover_cell *cell = &m->asked->cell;
-    /* A large directory may stall its cells for a good part of the pause that is allowed. */
-    const uint64_t stall_ms = m->migration.large ? m->goal.freeze_ms : 0;
-    if (m->now_ms - m->sent_ms < m->goal.timeout_ms + stall_ms) {
+    if (m->now_ms - m->sent_ms < m->goal.timeout_ms + stall_ms(m)) {
         const unsigned doublings =
             m->repeats < REPEAT_DOUBLINGS_MAX ? m->repeats : REPEAT_DOUBLINGS_MAX;
         if (m->repeats++ == 0) {

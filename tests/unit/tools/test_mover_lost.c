@@ -123,6 +123,29 @@ static void test_a_repeated_command_raises_the_counters_that_a_master_has_left_l
     world_end(&w);
 }
 
+static void stall_while_unpacking(struct world *w, struct cell *to, const struct group_order *order)
+{
+    if (order->step == GROUP_OPEN && order->open.adopt != 0) {
+        to->down = w->now_ms < MOVER_LOST_MS + 2 * MOVER_TIMEOUT_MS_DEFAULT;
+    }
+}
+
+static void test_a_recovery_outwaits_the_unpacking_of_a_directory(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 2, NAMES);
+    succeed(&w, goal_of(&w, MOVER_MOVE, "n0", A));
+    die_after(&w, goal_of(&w, MOVER_MOVE, "n0", B), GROUP_GIVE, 1);
+    struct mover_goal goal = giving_up(&w, B, A);
+    goal.freeze_ms = 2 * MOVER_TIMEOUT_MS_DEFAULT;
+    w.before = stall_while_unpacking;
+    succeed(&w, goal);
+    assert_true(w.now_ms >= MOVER_LOST_MS + 2 * MOVER_TIMEOUT_MS_DEFAULT);
+    assert_int_equal(owner(&w, "n0"), A);
+    world_end(&w);
+}
+
 static void test_no_name_moves_into_a_waiting_cell(void **state)
 {
     (void)state;
@@ -221,6 +244,7 @@ int main(void)
         cmocka_unit_test(test_counters_reach_the_line_and_never_pass_it),
         cmocka_unit_test(test_counters_that_are_far_over_the_line_still_rise),
         cmocka_unit_test(test_a_repeated_command_raises_the_counters_that_a_master_has_left_low),
+        cmocka_unit_test(test_a_recovery_outwaits_the_unpacking_of_a_directory),
         cmocka_unit_test(test_no_name_moves_into_a_waiting_cell),
         cmocka_unit_test(test_a_second_recovery_does_not_keep_a_barred_cell),
         cmocka_unit_test(test_a_leaving_cell_is_no_survivor),
