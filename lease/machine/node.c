@@ -98,7 +98,8 @@ static void delete_node(struct lease_state *l, const struct lease_at *at,
         struct claim *claim = node->lock->first;
         if (claim->state == CLAIM_WAITS) {
             outcome_settle(l, at, claim, LEASE_NO_NODE);
-        } else if (claim->state == CLAIM_DELAYED) { /* It failed after a prepared deletion. */
+        } else if (claim->state == CLAIM_DELAYED) {
+            /* The holder's session has expired between the vote on its deletion and the commit. */
             lock_note_delay_gone(l, claim);
         }
         lock_remove_claim(l, at, claim->state == CLAIM_DELAYED ? NULL : session, claim);

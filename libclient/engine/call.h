@@ -144,7 +144,8 @@ struct call {
     /* In a group: the number of an earlier command to the same top-level name that got `moved`
      * while this one was unanswered; 0: none.  See libclient/group/late_copy.c. */
     uint64_t behind_moved;
-    /* For a cross-cell transaction: when a further `paused` makes it stall; 0 before the first. */
+    /* For a cross-cell transaction: from this time on, any `paused` counts as a stall.  0 until the
+     * first `paused`.  See libclient/group/stall.c. */
     uint64_t stalls_at_ms;
     uint32_t retries;
     uint32_t refusals; /* The number of backoffs after `moved` or `paused`. */

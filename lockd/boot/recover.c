@@ -35,7 +35,8 @@
 
 enum { NEW_CELL_EPOCH_IDS = 0xffff }; /* The highest replica id that an epoch can contain. */
 
-/* A year's rise of the line.  Data that seems older was probably written under a wrong clock. */
+/* The most that first_revision() adds for the age of the data: about a year's rise of the line.
+ * Data that seems older was probably written under a wrong clock. */
 #define LEAD_KEPT_MAX (UINT64_C(1) << 46)
 
 /* ------------------------------------------------------------------ the state */
@@ -181,8 +182,9 @@ static void visit_rows(void *source, void (*visit)(void *context, const struct l
     lease_rows_all(source, visit, context);
 }
 
-/* The lost cell may have joined a group after the backup, and been raised to the line.  Data that
- * is still over the line keeps its lead, so that two restores of it start at different numbers. */
+/* A new cell starts at group_line(), because the lost cell may have joined a group after the backup
+ * and been raised that far.  If the data's revision is already higher, it rises by as much as the
+ * line has risen since, so that two restores of one backup start at different revisions. */
 static uint64_t first_revision(const struct recovery *recovery, uint64_t wall_ms)
 {
     const uint64_t revision = lease_position(recovery->state).revision;

@@ -54,8 +54,8 @@ static uint64_t distance(uint64_t a, uint64_t b)
     return max_of(a, b) - min_of(a, b);
 }
 
-/* A recovery skips epochs.  One of release 0.4.0 instead added LOST_LEAD_MAX to the survivors'
- * counters, which the lost cell may have passed. */
+/* A recovery shows as a jump in the map's epoch.  In release 0.4.0, it showed only in the instance
+ * numbers.  Those jumped by LOST_LEAD_MAX, less whatever lead the lost cell had. */
 static bool are_parted_by_loss(const struct mover *m, const struct copy *a, const struct copy *b)
 {
     const bool is_created_again =

@@ -27,7 +27,8 @@ enum {
      * current, the next and one older shard map, and the cell that is contacted first. */
     MOVER_PEERS_MAX = 4 * GROUP_CELLS_MAX + 1,
     MOVER_TEXT_MAX = 1024,
-    /* A recovery skips at least this many epochs, whatever the clocks say.  That shows it later. */
+    /* A recovery raises the epoch by at least this much, even if clocks differ.  A readmission can
+     * therefore tell whether a cell was lost since the backup. */
     RECOVERY_EPOCHS_MIN = 1000,
 };
 
@@ -164,7 +165,8 @@ struct mover {
     uint64_t blocked_ms;
     unsigned retries;
     uint64_t noted_ms;
-    /* During the wait for lost cells' leases: when they were last asked, and the next survey. */
+    /* While the mover waits for lost cells' leases: when it last began to query those cells, and
+     * when the next survey is due. */
     uint64_t watched_ms, survey_at_ms;
 
     /* What the mover has read from the cells since it last started over. */
