@@ -2,6 +2,7 @@
 """The programs of the Python manual do what it says, whatever fails."""
 
 import pathlib
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -17,6 +18,10 @@ from harness.tap import PATIENCE, Threads, case, main, note
 # The lease is 12 s.
 FAULT_SECONDS = 14.0
 AFTER_SECONDS = 2.0
+# The replicas share a disk with other tests.  If it stalls for some seconds, no master can be
+# elected, and all holders rightly step down.  So the files are in memory, if there is room.
+if shutil.disk_usage("/dev/shm").free > 500_000_000:
+    tempfile.tempdir = "/dev/shm"
 
 
 def play(cell, fault, network):
@@ -31,6 +36,10 @@ def play(cell, fault, network):
             outcomes = performance.run(fault, FAULT_SECONDS, AFTER_SECONDS)
         finally:
             performance.stop()
+        check(fault, outcomes)  # A failure in this block shows the replicas' logs.
+
+
+def check(fault, outcomes):
     for recipe, outcome in outcomes.items():
         what = f"{fault}, {recipe}: {outcome}"
         note(what)
