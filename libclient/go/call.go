@@ -265,7 +265,7 @@ func (k *call) recover(ctx context.Context, err *Error, failures int) *Error {
 			return err
 		}
 		return newRefusal(k.name, err)
-	case data.Index != nil && !k.lostAttempt && !isTransaction:
+	case data.Index != nil && !k.lostAttempt:
 		k.dropNumber() // A paused command would hold up the session's later commands.
 	}
 	c.mu.Unlock()

@@ -231,7 +231,7 @@ export class Call<T> {
       }
     } else if (data.retry !== "same") {
       throw isTransaction ? error : error.about(this.request.name); // The cell names the operation.
-    } else if (data.index !== undefined && !this.hasLostAttempt && !isTransaction) {
+    } else if (data.index !== undefined && !this.hasLostAttempt) {
       this.dropNumber(); // A paused command would hold up the session's later commands.
     }
     // The cell gives competing transactions their turns, which a longer backoff would miss.

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import time
 
+from harness import twophase
 from harness.cell import STEADY
 from harness.drivers import LANGUAGES, connected, fails
 from harness.group import Group
@@ -104,6 +105,32 @@ def busy_moves(language):
             assert registration.lost.wait(30)
 
 
+def passing(language):
+    def slot():
+        return group["west"].replicas[0].status()["slot_applied"]
+
+    with Group("east", "west", **STEADY) as group:
+        group.form()
+        twophase.open_accounts(group)
+        group.ctl("group", "pin", "west", "west")
+        with connected(language, group["west"], timeout_ms=120000) as ask:
+            ask("put", name="west/other", content=b"")
+            twophase.halt_before_decision(group, twophase.puts("1", "east", "west"))
+            waiting = []
+            for op, arguments in (
+                    ("put", {"name": "west/balance", "content": b"2"}),
+                    ("txn", {"generations": {}, "writes": {"west/balance": b"2"}}),
+                    ("txn", {"generations": {}, "writes": {"west/balance": b"2", "east/f": b""}})):
+                first = slot()
+                waiting.append(ask.begin(op, **arguments))
+                wait_for("its attempts", lambda x=first: slot() >= x + 3)
+                ask("put", name="west/other", content=b"")
+                assert not any(each.reply.done() for each in waiting)
+            group.root.replicas[0].resume()
+            for each in waiting:
+                each.result()
+
+
 for each in LANGUAGES:
     case(f"{each}: locks, watches and a registration move twice, and their first cell ends",
          90)(lambda x=each: leader_moves(x))
@@ -111,5 +138,7 @@ for each in LANGUAGES:
         lambda x=each: across_cells(x))
     case(f"{each}: a busy lock moves back and forth, and no call fails", 90)(
         lambda x=each: busy_moves(x))
+    case(f"{each}: a write passes the calls that wait for a reserved name", 90)(
+        lambda x=each: passing(x))
 
 main()

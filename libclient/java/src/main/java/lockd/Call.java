@@ -331,7 +331,7 @@ final class Call {
     } else if (!error.retry().equals("same")) {
       dropNumber();
       throw explain(isTransaction ? error : error.about(name)); // The cell names the operation.
-    } else if (error.data.has("index") && !hasLostAttempt && !isTransaction) {
+    } else if (error.data.has("index") && !hasLostAttempt) {
       dropNumber(); // A paused command would hold up the session's later commands.
     }
     // The cell gives competing transactions their turns, which a longer backoff would miss.
