@@ -146,7 +146,7 @@ static void print_new_cell(const struct config *config, const char *file,
         "Closed: all locks, for the first %u s in which the cell serves; holders in the old cell "
         "may assume for that long that they still hold theirs.\n"
         "Numbers: the revision went from %llu to %llu, and tokens are above all that the old cell "
-        "gave out.\n"
+        "gave out, unless those were ahead of this machine's clock.\n"
         "\n",
         (unsigned long long)new_cell->sessions, new_cell->closed_ms / 1000,
         (unsigned long long)new_cell->revision, (unsigned long long)new_cell->first_revision);

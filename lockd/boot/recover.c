@@ -39,6 +39,9 @@ enum { NEW_CELL_EPOCH_IDS = 0xffff }; /* The highest replica id that an epoch ca
  * Data that seems older was probably written under a wrong clock. */
 #define LEAD_KEPT_MAX (UINT64_C(1) << 46)
 
+/* A cell's speed, at most.  The line rises faster, because moves skip revisions too. */
+enum { CHANGES_PER_MS_MAX = 256 };
+
 /* ------------------------------------------------------------------ the state */
 
 struct recovery {
@@ -182,17 +185,26 @@ static void visit_rows(void *source, void (*visit)(void *context, const struct l
     lease_rows_all(source, visit, context);
 }
 
+/* If the lost cell's clock was ahead of this one, the data is older than it seems, by up to a
+ * minute.  Returns how many changes that cell may have made in this time. */
+static uint64_t hidden_changes(uint64_t written_ms, uint64_t wall_ms)
+{
+    const uint64_t ahead_ms = written_ms > wall_ms ? written_ms - wall_ms : 0;
+    const uint64_t hidden_ms =
+        GROUP_CLOCKS_DIFFER_MS_MAX - min_of(ahead_ms, GROUP_CLOCKS_DIFFER_MS_MAX);
+    return hidden_ms * CHANGES_PER_MS_MAX;
+}
+
 /* A new cell starts at group_line(), because the lost cell may have joined a group after the backup
  * and been raised that far.  If the data's revision is already higher, it rises by as much as the
  * line has risen since, so that two restores of one backup start at different revisions. */
 static uint64_t first_revision(const struct recovery *recovery, uint64_t wall_ms)
 {
     const uint64_t revision = lease_position(recovery->state).revision;
-    const uint64_t line = group_line(wall_ms);
-    if (revision < line || recovery->wall_ms == 0 || recovery->wall_ms > wall_ms) {
-        return line;
-    }
-    return revision + min_of(line - group_line(recovery->wall_ms), LEAD_KEPT_MAX);
+    const uint64_t line = group_line(wall_ms), written_ms = recovery->wall_ms;
+    const bool keeps_lead = revision >= line && written_ms != 0 && written_ms <= wall_ms;
+    const uint64_t rise = keeps_lead ? min_of(line - group_line(written_ms), LEAD_KEPT_MAX) : 0;
+    return max_of(line, revision + rise + hidden_changes(written_ms, wall_ms));
 }
 
 /* Turns the state into that of a new cell.  `round` is the highest known round of the old cell.

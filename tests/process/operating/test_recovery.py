@@ -81,7 +81,7 @@ def change_sum(path, change):
     store.close()
 
 
-def back_up(replica, path):
+def back_up(replica, path, ahead_ms=0):
     """Writes the same file as `lockctl backup`, from the store of a stopped replica."""
     copy = path.with_suffix(".copy")
     shutil.copy(replica.folder / "store.db", copy)
@@ -97,7 +97,7 @@ def back_up(replica, path):
         CREATE TABLE state (key BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;""")
     backup.executemany("INSERT INTO backup VALUES (?, ?)", [
         ("cell", replica.cell.name), ("slot", slot), ("position", position),
-        ("digest", f"{digest:016x}"), ("made_ms", int(time.time() * 1000))])
+        ("digest", f"{digest:016x}"), ("made_ms", int(time.time() * 1000) + ahead_ms)])
     backup.executemany("INSERT INTO state VALUES (?, ?)", store.execute(
         "SELECT key, value FROM state WHERE copy = ? ORDER BY key", (number,)))
     backup.commit()
@@ -226,6 +226,22 @@ def _():
             first = int(re.search(r"went from \d+ to (\d+)", text)[1])
             assert first > revision
             revision = first
+
+
+@case("restore: the clock of the backup's cell may be ahead, although that cell is new")
+def _():
+    with Cell(count=1) as cell:
+        cell.start()
+        replica, backup = cell.replicas[0], cell.folder / "backup"
+        ok(cell.admin("group", "create", "prod"))
+        ok(cell.admin("group", "add", cell.endpoints, "--above",
+                      (int(time.time() + 50) << 21) + (1 << 46)))
+        replica.terminate()
+        back_up(replica, backup, ahead_ms=50000)
+        replica.wipe()
+        old, new = re.search(r"went from (\d+) to (\d+)",
+                             ok(replica.lockd("restore", backup))).groups()
+        assert int(new) > int(old) + 1_000_000
 
 
 @case("restore: a cell restored twice from the same backup never repeats a revision")
