@@ -30,7 +30,7 @@ service_lib = static_library('service', service_sources,
 # The mover is pure, so lockctl, the simulator and unit tests link it too.
 mover_lib = static_library('mover',
   'mover/change.c', 'mover/decide.c', 'mover/goal.c', 'mover/migrate.c', 'mover/mover.c',
-  'mover/cut.c',
+  'mover/acls.c', 'mover/cut.c',
   'mover/names.c', 'mover/prepare.c', 'mover/settle.c', 'mover/survey.c', 'mover/target.c',
   'mover/duplicates.c', 'mover/finish.c', 'mover/lost.c', 'mover/window.c',
   include_directories: root)

@@ -20,9 +20,10 @@
  * lost cell, it aborts the blocking transactions that the lost cell coordinates.  The change would
  * otherwise wait for the cell that it removes.
  *
- * ASSIGN deletes a restored cell's outdated copies of names.  OPEN may recreate a directory from an
- * unfinished migration whose other cell is lost.  The directory's lock holders then count as
- * failed, and its generations are raised as in a restore.
+ * ASSIGN deletes a restored cell's outdated copies of names, and ends the sessions that hold
+ * something in them.  OPEN may recreate a directory from an unfinished migration whose other cell
+ * is lost.  The directory's lock holders then count as failed, and its generations are raised as in
+ * a restore.
  */
 #include "lease/group/internal.h"
 #include "lease/state/history.h"
@@ -222,6 +223,34 @@ static enum group_verdict check_assignments(const struct lease_state *l,
     return GROUP_DONE;
 }
 
+/* Ends a session as an operator would.  Its KeepAlives are refused from now on, so its client stops
+ * relying on its locks. */
+static void end_session(struct lease_state *l, uint64_t id)
+{
+    struct session *session = session_find_alive(l, id);
+    if (session != NULL) { /* An ended session may have left claims and openers behind. */
+        session->ending = true;
+        record_changed(l, &session->record);
+        binding_on_session_ending(l, session);
+    }
+}
+
+/* A cell whose backup predates its joining has served this directory since the restore. */
+static void end_holders_in(struct lease_state *l, const struct node *top)
+{
+    for (const struct node *node = top; node != NULL; node = directory_next(top, node)) {
+        const struct claim *claim = node->lock == NULL ? NULL : node->lock->first;
+        for (; claim != NULL; claim = claim->next) {
+            if (claim->state == CLAIM_HELD) {
+                end_session(l, claim->session);
+            }
+        }
+        for (const struct opener *opener = node->openers; opener != NULL; opener = opener->next) {
+            end_session(l, opener->session->record.key.id);
+        }
+    }
+}
+
 enum group_verdict order_assign(struct lease_state *l, const struct lease_at *at,
                                 const struct group_order *order)
 {
@@ -236,6 +265,9 @@ enum group_verdict order_assign(struct lease_state *l, const struct lease_at *at
         const struct bytes name = read_short(&r);
         struct node *copy = node_child(l->root, name);
         if (copy != NULL && cell != g->cell) {
+            if (l->version >= LEASE_VERSION_STEPS) {
+                end_holders_in(l, copy);
+            }
             directory_remove(l, at, copy);
         }
         override_set(l, name, cell, g->seal);
@@ -375,16 +407,13 @@ bool lease_group_is_given_up_by(const struct lease_state *l, struct bytes text)
            map.epoch > g->map.epoch && group_cell_by_id(&map, g->cell) == NULL;
 }
 
-/* Ends each session that holds or awaits a lock, or has a node open, as an operator would.  Its
- * KeepAlives are refused from now on, so its client stops relying on the lock. */
+/* Ends each session that holds or awaits a lock, or has a node open. */
 static void end_holders(struct lease_state *l)
 {
     for (uint64_t id = 0; (id = lease_session_next(l, id)) != 0;) {
-        struct session *session = session_find(l, id);
+        const struct session *session = session_find(l, id);
         if (claim_first(session) != NULL || opener_first(session) != NULL) {
-            session->ending = true;
-            record_changed(l, &session->record);
-            binding_on_session_ending(l, session);
+            end_session(l, id);
         }
     }
 }

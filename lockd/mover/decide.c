@@ -10,9 +10,6 @@
 #include <inttypes.h>
 
 enum {
-    /* The mover gives up after copying the ACLs to one cell this many times in a row.  One copy may
-     * not suffice, because clients can change ACLs meanwhile. */
-    ACL_COPIES_MAX = 3,
     /* How many times the mover lists the cells' names before it concludes that a name doesn't
      * exist.  A single listing can miss a name that is migrating at that moment. */
     MISSES_MAX = 2,
@@ -156,7 +153,8 @@ void mover_handle_absent(struct mover *m, struct peer *peer)
     } else if (group_endpoints_detached(cell->endpoints)) {
         mover_end(m, MOVER_REFUSED,
                   "the cell %.*s of the group backup is missing; restore it too, and name all "
-                  "restored cells in one command: lockctl group add ENDPOINTS...",
+                  "restored cells in one command: lockctl group add ENDPOINTS...; if it has "
+                  "survived, give it as --endpoints",
                   SHOWN(cell->name));
     } else if (cell->presence == MOVER_SILENT) {
         mover_await(m, peer);
@@ -173,47 +171,6 @@ void mover_handle_absent(struct mover *m, struct peer *peer)
                   "group add ENDPOINTS; if it is lost for good: lockctl group remove %.*s --lost",
                   SHOWN(cell->name), SHOWN(cell->endpoints), SHOWN(cell->name), SHOWN(cell->name));
     }
-}
-
-/* -------------------------------------------------------------------- ACLs */
-
-/* Returns the cell whose ACLs are authoritative: the first cell in the current map that hasn't been
- * lost or replaced.  Returns NULL if that cell is down, because no other cell is sure to have the
- * newest ACLs.  If the current map has no such cell, returns the first cell of the new map. */
-static const struct peer *source_of_acls(struct mover *m)
-{
-    const struct group_map *map = &m->in_force.map;
-    for (uint32_t i = 0; i < map->cells_count; i++) {
-        const struct peer *peer = mover_peer(m, map->cells[i].id);
-        if (!peer->lost) {
-            return mover_live_peer(m, peer->cell.id);
-        }
-    }
-    return mover_peer(m, m->change.target.map.cells[0].id);
-}
-
-bool mover_align_acls(struct mover *m, const struct peer *peer)
-{
-    const struct peer *source = source_of_acls(m);
-    if (source == NULL || source->cell.report.acls_digest == peer->cell.report.acls_digest) {
-        return false;
-    }
-    m->remembered.copies = m->remembered.copied_to == peer->cell.id ? m->remembered.copies + 1 : 1;
-    m->remembered.copied_to = peer->cell.id;
-    if (m->goal.kind == MOVER_FINISH) {
-        mover_end(m, MOVER_REFUSED, "the ACLs of %.*s differ from those of %.*s",
-                  SHOWN(peer->cell.name), SHOWN(source->cell.name));
-    } else if (m->remembered.copies > ACL_COPIES_MAX) {
-        mover_end(m, MOVER_REFUSED,
-                  "the ACLs of %.*s still differ from those of %.*s after they were copied; "
-                  "repeat the command while no client is changing them",
-                  SHOWN(peer->cell.name), SHOWN(source->cell.name));
-    } else {
-        mover_note(m, "copying the ACLs of %.*s to %.*s", SHOWN(source->cell.name),
-                   SHOWN(peer->cell.name));
-        mover_copy_acls(m, source, peer);
-    }
-    return true;
 }
 
 /* ------------------------------------------------------ planning migrations */
@@ -286,7 +243,7 @@ static void end_without_name(struct mover *m)
 }
 
 /* A cell that has just restarted usually waits only for a moment. */
-static void await_standing(struct mover *m, const struct peer *peer)
+void mover_await_standing(struct mover *m, const struct peer *peer)
 {
     m->blocked_ms = m->blocked_ms != 0 ? m->blocked_ms : m->now_ms;
     if (m->now_ms - m->blocked_ms < m->goal.timeout_ms) {
@@ -309,7 +266,7 @@ static void end_migrations(struct mover *m, struct peer *absent, bool found)
         absent = first_absent_member(m);
     }
     if (absent != NULL && absent->cell.presence == MOVER_PRESENT) {
-        await_standing(m, absent);
+        mover_await_standing(m, absent);
     } else if (absent != NULL) {
         mover_handle_absent(m, absent);
     } else if (skipped > 0) {

@@ -10,8 +10,8 @@
  * Otherwise a client has created the name again, after the old node was deleted or lost.  If no
  * cell was lost between the two copies, the old node was deleted on purpose.
  *
- * Neither rule holds if the group has removed or replaced the cell since its backup, because the
- * group's copy of the same node may then come from an older backup.
+ * Neither rule holds if the group has lost any cell since the backup, because the group's copy of
+ * the same node may then come from an older backup.
  */
 #include "lockd/mover/internal.h"
 
@@ -62,8 +62,8 @@ static bool are_parted_by_loss(const struct mover *m, const struct copy *a, cons
         a->instance != 0 && b->instance != 0 && a->instance != b->instance;
     const uint64_t epochs = distance(a->at->cell.report.epoch, b->at->cell.report.epoch);
     return has_lost_its_place(m, a->at) || has_lost_its_place(m, b->at) ||
-           (is_created_again && (epochs >= RECOVERY_EPOCHS_MIN ||
-                                 distance(a->instance, b->instance) >= LOST_LEAD_MAX / 2));
+           epochs >= RECOVERY_EPOCHS_MIN ||
+           (is_created_again && distance(a->instance, b->instance) >= LOST_LEAD_MAX / 2);
 }
 
 static bool are_unordered(const struct copy *a, const struct copy *b)

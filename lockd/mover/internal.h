@@ -11,6 +11,7 @@
  *     decide.c       compares the group with the goal (target.c), and chooses between
  *       change.c       a map change, after the checks in prepare.c, lost.c and duplicates.c, and
  *       window.c       a batch of migrations, each done by migrate.c
+ *     acls.c         makes the cells' ACLs equal
  *     finish.c       the rules of the goal MOVER_FINISH
  *
  * The code is in continuation-passing style.  Each "step" function ends either by calling the next
@@ -401,6 +402,20 @@ bool mover_refuse_deletions(struct mover *m);
 /* Reports the restored copies in `m->names` that the map change is about to delete. */
 void mover_note_deletions(struct mover *m);
 
+/* ------------------------------------------------------------------ acls.c */
+
+/* Makes sure that the cell gets the group's ACLs.  Returns false if it already has them.  Otherwise
+ * returns true, and the caller must return at once.  In that case the mover has the ACLs copied to
+ * the cell and then starts over, or it fails if they have been copied too many times already. */
+bool mover_align_acls(struct mover *m, const struct peer *peer);
+
+/* Ends the mover, and returns true, if the root cell is lost and the operator must choose which
+ * cell's ACLs to keep. */
+bool mover_refuse_unclear_acls(struct mover *m);
+
+/* Warns if the ACLs of a cell that was down are about to replace those of a restored root cell. */
+void mover_warn_of_old_acls(struct mover *m);
+
 /* ---------------------------------------------------------- the other files */
 
 /* The mover's first step: validates `m->goal`, and starts reading the cells' state. */
@@ -430,14 +445,13 @@ bool mover_is_left_sealed(const struct peer *peer);
 /* Starts changing the shard map to `change.target`, once the preconditions in prepare.c hold. */
 void mover_prepare_change(struct mover *m);
 
-/* Makes sure that the cell gets the group's ACLs.  Returns false if it already has them.  Otherwise
- * returns true, and the caller must return at once.  In that case the mover has the ACLs copied to
- * the cell and then starts over, or it fails if they have been copied too many times already. */
-bool mover_align_acls(struct mover *m, const struct peer *peer);
-
 /* Handles a cell that the mover needs but can't use.  If the cell just hasn't answered, the mover
  * waits for it.  Otherwise the mover stops, with advice for the operator. */
 void mover_handle_absent(struct mover *m, struct peer *peer);
+
+/* Starts over shortly, because names are to move to a cell that waits for its group.  Fails after
+ * `goal.timeout_ms`. */
+void mover_await_standing(struct mover *m, const struct peer *peer);
 
 /* Lists the top-level directories of all cells in the map change.  Fills `m->names` with one
  * element for each copy of a directory, sorts it, and runs `then`.  The list includes the

@@ -120,6 +120,7 @@ static void begin_wait(struct mover *m)
     m->remembered.leases_end_ms = m->now_ms + m->goal.lost_ms;
     m->remembered.epoch = m->in_force.map.epoch;
     m->remembered.marks_count = 0;
+    mover_warn_of_old_acls(m);
     for (uint32_t i = 0; i < m->change.count; i++) {
         const struct peer *peer = m->change.peers[i];
         if (needs_mark(peer)) {
@@ -223,8 +224,8 @@ static void on_confirmed(struct mover *m)
     mover_retry(m, "the cell %.*s keeps waiting for its group", SHOWN(m->asked->cell.name));
 }
 
-/* The operator has named the cell as a survivor, so the new map would confirm it anyway.  But it
- * may first have to serve the copying of ACLs. */
+/* The operator has named this cell or another survivor, so the new map would confirm it anyway.
+ * But it may first have to serve the copying of ACLs. */
 static bool confirm_survivor(struct mover *m)
 {
     for (uint32_t i = 0; i < m->change.count; i++) {

@@ -97,6 +97,9 @@ struct mover_goal {
     /* The operator allows a readmission to delete copies of top-level names that might be current.
      * Of two backups with one epoch, the cell that this goal lists first keeps the name. */
     bool discards_duplicates;
+    /* If the root cell is lost: the name of the cell whose ACLs the group keeps.  If this is empty,
+     * the survivors must have equal ACLs. */
+    struct bytes acls_from;
 
     bool lost; /* MOVER_REMOVE: the cell has stopped permanently, and its data is abandoned. */
     uint64_t wall_ms; /* The Unix time at the first mover_next(). */

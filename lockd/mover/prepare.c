@@ -131,10 +131,28 @@ static bool wait_for_leases(struct mover *m)
     return mover_await_lost_leases(m) || wait_for_closed_locks(m);
 }
 
+/* Clients look for a name in its default cell, and a waiting cell doesn't redirect them.  So a name
+ * that is served elsewhere must not get such a default cell.  A change that has begun may go on. */
+static bool wait_for_default_cell(struct mover *m)
+{
+    const struct group_map *old = mover_newest_map(m), *target = &m->change.target.map;
+    for (size_t i = 0; old != NULL && m->goal.kind != MOVER_FINISH && i < m->names.count; i++) {
+        const struct copy *copy = &m->names.copies[i];
+        const struct peer *to = mover_peer(m, group_default_cell(target, copy->name)->id);
+        if (to->cell.is_waiting && to != copy->at &&
+            to->cell.id != group_default_cell(old, copy->name)->id) {
+            mover_await_standing(m, to);
+            return true;
+        }
+    }
+    return false;
+}
+
 static void on_copies(struct mover *m)
 {
     m->remembered.has_checked_copies = true;
-    if (!mover_abandon_clashing(m) && !mover_refuse_deletions(m) && !wait_for_leases(m)) {
+    if (!mover_abandon_clashing(m) && !mover_refuse_deletions(m) && !wait_for_leases(m) &&
+        !wait_for_default_cell(m)) {
         align_acls_and_change(m);
     }
 }
@@ -146,6 +164,16 @@ static bool joining_cell_has_names(struct mover *m)
         const struct peer *peer = mover_peer(m, target->cells[i].id);
         if (mover_is_joining(peer) && peer->cell.report.names_count > 0) {
             return target->cells_count > 1;
+        }
+    }
+    return false;
+}
+
+static bool has_waiting_cell(const struct mover *m)
+{
+    for (uint32_t i = 0; i < m->change.count; i++) {
+        if (m->change.peers[i]->cell.is_waiting) {
+            return true;
         }
     }
     return false;
@@ -164,12 +192,15 @@ void mover_prepare_change(struct mover *m)
         return;
     }
     name_first_peer(m);
+    if (mover_refuse_unclear_acls(m)) {
+        return;
+    }
     /* Duplicates are checked before the wait too, so that a refusal doesn't take a minute. */
     const bool readmits = mover_readmits(m);
     if ((!readmits || m->remembered.has_checked_copies) && wait_for_leases(m)) {
         return;
     }
-    if (readmits || joining_cell_has_names(m)) {
+    if (readmits || joining_cell_has_names(m) || has_waiting_cell(m)) {
         mover_list_copies(m, on_copies);
     } else {
         align_acls_and_change(m);

@@ -430,9 +430,13 @@ static bool keep_or_lose_members(struct mover *m, struct group_map *map)
 /* Checks that restored cells may rejoin the group.  Their maps come from backups and may lack newer
  * cells, so at least one member that wasn't restored must answer.  The check also passes if the
  * operator has confirmed that no such member exists, or if all cells of one group backup are
- * restored, and so form a group of their own. */
+ * restored, and so form a group of their own.
+ *
+ * A backup's map may also list a cell that the group has replaced since.  Such a cell waits, so a
+ * waiting cell is a survivor only if the operator has named it. */
 static bool check_survivor(struct mover *m, const struct group_map *map)
 {
+    const struct peer *waiting = NULL;
     bool readmits = false, has_survivor = m->goal.no_survivor;
     has_survivor = has_survivor || (group_map_detached(&m->in_force.map) && !m->goal.lost);
     for (const struct peer *p = m->peers; p < m->peers + m->peers_count; p++) {
@@ -440,13 +444,29 @@ static bool check_survivor(struct mover *m, const struct group_map *map)
         readmits = readmits || (is_restored(&p->cell, MOVER_PRESENT) &&
                                 group_cell_by_id(map, p->cell.id) != NULL);
         /* The lost cells may have stopped asking a cell that is leaving. */
-        has_survivor = has_survivor || (present && p->cell.report.membership == GROUP_MEMBER &&
-                                        group_cell_by_id(mover_newest_map(m), p->cell.id) != NULL);
+        if (!present || p->cell.report.membership != GROUP_MEMBER ||
+            group_cell_by_id(mover_newest_map(m), p->cell.id) == NULL) {
+            continue;
+        }
+        if (p->cell.is_waiting && p != m->peers) {
+            waiting = p;
+        } else {
+            has_survivor = true;
+        }
     }
-    return !readmits || has_survivor ||
-           REFUSE(m, "only restored cells answer, and their map may lack cells that joined "
-                     "after the backup; give a cell that has survived as --endpoints or, if "
-                     "there is none, add --no-survivor");
+    if (!readmits || has_survivor) {
+        return true;
+    }
+    if (waiting != NULL) {
+        return REFUSE(m,
+                      "the cell %.*s at %.*s waits for its group, which may have removed or "
+                      "replaced it since the backup; give a cell that has survived as --endpoints, "
+                      "and that one only if it is still a member",
+                      SHOWN(waiting->cell.name), SHOWN(waiting->cell.endpoints));
+    }
+    return REFUSE(m, "only restored cells answer, and their map may lack cells that joined after "
+                     "the backup; give a cell that has survived as --endpoints or, if there is "
+                     "none, add --no-survivor");
 }
 
 /* ----------------------------------------------------- computing the target */

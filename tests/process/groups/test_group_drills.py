@@ -442,6 +442,7 @@ def check_waiting(cell: Cell) -> None:
     for replica in cell.replicas:
         assert outcome(replica, "direct", "node.get", name=f"/ls/local/{cell.name}/file",
                        level="stale") == "ok"
+    ok(cell.admin("group", "show", cell.name))
     ok(cell.admin("backup", cell.folder / "waiting"))
     ok(cell.lockctl("backup", "--verify", cell.folder / "waiting"))
 
@@ -506,7 +507,10 @@ def remove_while_waiting(stack: ExitStack, lost: str) -> Iterator[None]:
         start(cell)
     for cell in survivors:
         wait_for_log(cell.replicas[0], "group.waiting")
-    command = Recovery(stack, group["west"], "remove", "--lost", lost)
+    choice = ["--acls-from", "north"] if lost == "east" else []
+    if choice:
+        fails(65, group["west"].admin("group", "remove", "--lost", lost), "--acls-from")
+    command = Recovery(stack, group["west"], "remove", "--lost", lost, *choice)
     assert "no cell has confirmed west" in command.errors, command.errors
     check_serves_nothing(group["west"])
     command.end()

@@ -5,6 +5,7 @@
  */
 #include "tests/sim/group/disasters.h"
 
+#include "lease/api/group_backup.h"
 #include "tests/sim/disk/disk.h"
 #include "tests/sim/group/groups.h"
 
@@ -395,11 +396,28 @@ static void pause_faults(struct group *g, bool pauses)
     }
 }
 
+static bool has_cell_of_group_backup(const struct group *g)
+{
+    for (const struct cell *c = g->cells; c < g->cells + CELLS_MAX; c++) {
+        if (machine_of(c)->role == MACHINE_CURRENT && c->report.membership == GROUP_RESTORED &&
+            group_map_detached(lease_group_map(c->state))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool attempt(struct group *g)
 {
     const struct cell *survivor = any_survivor(g);
     const struct mover_goal none_lost = {.kind = MOVER_SHOW,
                                          .no_survivor = g->disasters->needs_no_survivor};
+    /* By mistake, the operator names no survivor, so the mover starts from a backup's map.  With a
+     * group backup, that could be a valid restore of the whole group. */
+    if (survivor != NULL && !g->repaired && !has_cell_of_group_backup(g) && draw_percent(g, 25)) {
+        (void)add_restored(g, MACHINE_CURRENT, /* entry= */ NULL,
+                           (struct mover_goal){.kind = MOVER_SHOW});
+    }
     return survivor != NULL ? try_recovery(g, survivor)
                             : add_restored(g, MACHINE_CURRENT, /* entry= */ NULL, none_lost);
 }

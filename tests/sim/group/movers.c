@@ -290,17 +290,33 @@ static void proceed(struct group *g, uint32_t who)
     world_fail(&g->world, "bounded", "mover %u never waits", who);
 }
 
+static bool is_survivor(const struct cell *c)
+{
+    return c->fate == CELL_ALIVE && c->report.membership == GROUP_MEMBER &&
+           !lease_group_is_leaving(c->state);
+}
+
 /* The operator passes --no-survivor only if it is true.  Giving a survivor's endpoints isn't
  * enough, because that cell may be lost and restored while the command runs. */
 static bool has_survivor(const struct group *g)
 {
     for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
-        if (c->fate == CELL_ALIVE && c->report.membership == GROUP_MEMBER &&
-            !lease_group_is_leaving(c->state)) {
+        if (is_survivor(c)) {
             return true;
         }
     }
     return false;
+}
+
+/* Returns the name of the cell whose ACLs the operator keeps if the root cell is lost. */
+static struct bytes source_of_acls(const struct group *g)
+{
+    for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
+        if (is_survivor(c)) {
+            return bytes_of_string(c->name);
+        }
+    }
+    return bytes_of(NULL, 0);
 }
 
 static void launch(struct group *g, uint32_t who, struct mover_goal goal)
@@ -320,6 +336,7 @@ static void launch(struct group *g, uint32_t who, struct mover_goal goal)
     p->outcome = MOVER_CONTENDED;
     snprintf(p->text, sizeof p->text, "killed");
     p->goal.discards_duplicates = true;
+    p->goal.acls_from = g->disasters != NULL ? bytes_of(NULL, 0) : source_of_acls(g);
     p->goal.wall_ms = g->world.now_us / WORLD_MS;
     p->mover = mover_create(&p->goal);
     assert(p->mover != NULL);

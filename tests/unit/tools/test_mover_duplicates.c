@@ -234,6 +234,25 @@ static void test_the_group_may_have_its_copy_from_an_older_backup(void **state)
     world_end(&w);
 }
 
+static void test_the_group_may_have_its_copy_from_another_cells_older_backup(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 2, NAMES);
+    succeed(&w, goal_of(&w, MOVER_PIN, "n0", A));
+    struct lease_state *earlier = back_up(&w, A);
+    succeed(&w, goal_of(&w, MOVER_PIN, "n0", B));
+    must(w.cells[B].l, put("n0", "newer"));
+    struct lease_state *later = back_up(&w, B);
+    succeed(&w, goal_of(&w, MOVER_PIN, "n0", A));
+    restore_open(&w, A, earlier);
+    succeed(&w, adding(&w, A));
+    restore_open(&w, B, later);
+    expect(&w, adding(&w, B), MOVER_REFUSED, "n0: both a and b");
+    assert_content(&w.cells[B], "newer");
+    world_end(&w);
+}
+
 static void test_cells_that_list_no_instance_numbers(void **state)
 {
     (void)state;
@@ -330,6 +349,7 @@ int main(void)
         cmocka_unit_test(test_a_name_that_was_deleted_on_purpose_needs_no_consent),
         cmocka_unit_test(test_the_group_may_have_its_copy_from_an_older_backup),
         cmocka_unit_test(test_a_loss_shows_although_the_clocks_differ),
+        cmocka_unit_test(test_the_group_may_have_its_copy_from_another_cells_older_backup),
         cmocka_unit_test(test_cells_that_list_no_instance_numbers),
         cmocka_unit_test(test_the_backup_with_the_higher_epoch_keeps_the_name),
         cmocka_unit_test(test_the_operator_orders_backups_of_one_epoch),

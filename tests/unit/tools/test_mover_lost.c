@@ -158,6 +158,111 @@ static void test_no_name_moves_into_a_waiting_cell(void **state)
     world_end(&w);
 }
 
+static void test_a_waiting_cell_becomes_the_default_of_no_served_name(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 3, NAMES);
+    succeed(&w, goal_of(&w, MOVER_PIN, "n0", A));
+    w.cells[B].is_waiting = true;
+    const uint64_t seals = w.steps[GROUP_SEAL];
+    expect(&w, goal_of(&w, MOVER_PIN, "n0", B), MOVER_UNREACHABLE, "b waits for its group");
+    expect(&w, removing(&w, A), MOVER_UNREACHABLE, "b waits for its group");
+    assert_int_equal(w.steps[GROUP_SEAL], seals);
+    succeed(&w, goal_of(&w, MOVER_PIN, "n0", C));
+    succeed(&w, removing(&w, B));
+    world_end(&w);
+}
+
+static void confirm_on_request(struct world *w, struct cell *to, const struct group_order *order)
+{
+    (void)w;
+    to->is_waiting = to->is_waiting && order->step != GROUP_CONFIRM;
+}
+
+static void test_a_waiting_cell_is_a_survivor_only_if_it_is_named(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 2, NAMES);
+    restore(&w, A, back_up(&w, A));
+    open_locks(&w.cells[A]);
+    w.cells[B].is_waiting = true;
+    w.before = confirm_on_request;
+    expect(&w, adding(&w, A), MOVER_REFUSED, "the cell b at b waits for its group");
+    assert_int_equal(w.steps[GROUP_MARK], 0);
+    succeed(&w, through(B, adding(&w, A)));
+    assert_balanced(&w, A, 2);
+    world_end(&w);
+}
+
+static void test_the_operator_chooses_among_different_acls(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 3, NAMES);
+    must(w.cells[C].l, create("acl", LEASE_DIRECTORY, ""));
+    struct mover_goal goal = giving_up(&w, A, B);
+    expect(&w, goal, MOVER_REFUSED, "the ACLs of b and c differ");
+    goal.acls_from = text("a");
+    expect(&w, goal, MOVER_REFUSED, "stays in the group, not a");
+    assert_int_equal(w.steps[GROUP_MARK] + w.copies, 0);
+    goal.acls_from = text("c");
+    expect(&w, goal, MOVER_DONE, "copying the ACLs of c to b");
+    world_end(&w);
+}
+
+static void test_a_backup_may_have_newer_acls_than_a_cell_that_was_down(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 2, NAMES);
+    must(w.cells[A].l, create("acl", LEASE_DIRECTORY, ""));
+    restore(&w, A, back_up(&w, A));
+    open_locks(&w.cells[A]);
+    w.cells[B].is_waiting = true;
+    w.before = confirm_on_request;
+    struct mover_goal goal = through(B, adding(&w, A));
+    assert_int_equal(run_for(&w, goal, 40), KILLED);
+    assert_non_null(strstr(w.notes, "add --acls-from a"));
+    goal.acls_from = text("a");
+    expect(&w, goal, MOVER_DONE, "copying the ACLs of a to b");
+    world_end(&w);
+}
+
+/* A cell whose backup predates the group serves its old names until it is readmitted. */
+static void test_holders_in_a_deleted_copy_lose_their_sessions(void **state)
+{
+    (void)state;
+    enum { HOLDER = 1, OPENER, WAITER, UNAFFECTED };
+    struct world w;
+    form(&w, 0, NAMES);
+    must(w.cells[A].l, create("dir", LEASE_DIRECTORY, ""));
+    struct lease_state *l = back_up(&w, A);
+    succeed(&w, goal_of(&w, MOVER_CREATE, "prod", A));
+    succeed(&w, adding(&w, B));
+    succeed(&w, goal_of(&w, MOVER_PIN, "dir", B));
+    succeed(&w, goal_of(&w, MOVER_PIN, "n0", A));
+    restore(&w, A, l);
+    open_locks(&w.cells[A]);
+    for (uint64_t id = HOLDER; id <= UNAFFECTED; id++) {
+        must(l, open_session(id));
+    }
+    must(l, try_acquire(HOLDER, 1, "dir", LEASE_EXCLUSIVE));
+    must(l, open_ephemeral(OPENER, 1, "dir/file", LEASE_FILE));
+    assert_int_equal(apply(l, acquire(WAITER, 1, "dir", LEASE_EXCLUSIVE)).rc, LEASE_WAITING);
+    must(l, try_acquire(UNAFFECTED, 1, "n0", LEASE_EXCLUSIVE));
+    struct mover_goal goal = through(B, adding(&w, A));
+    goal.restored = true;
+    succeed(&w, goal);
+    for (uint64_t id = HOLDER; id <= UNAFFECTED; id++) {
+        struct lease_session session;
+        assert_true(lease_session_get(l, id, &session));
+        assert_int_equal(session.ending, id <= OPENER);
+    }
+    world_end(&w);
+}
+
 /* B opens the map without A, and is lost.  Then A comes back. */
 static void test_a_second_recovery_does_not_keep_a_barred_cell(void **state)
 {
@@ -246,6 +351,11 @@ int main(void)
         cmocka_unit_test(test_a_repeated_command_raises_the_counters_that_a_master_has_left_low),
         cmocka_unit_test(test_a_recovery_outwaits_the_unpacking_of_a_directory),
         cmocka_unit_test(test_no_name_moves_into_a_waiting_cell),
+        cmocka_unit_test(test_a_waiting_cell_becomes_the_default_of_no_served_name),
+        cmocka_unit_test(test_a_waiting_cell_is_a_survivor_only_if_it_is_named),
+        cmocka_unit_test(test_the_operator_chooses_among_different_acls),
+        cmocka_unit_test(test_a_backup_may_have_newer_acls_than_a_cell_that_was_down),
+        cmocka_unit_test(test_holders_in_a_deleted_copy_lose_their_sessions),
         cmocka_unit_test(test_a_second_recovery_does_not_keep_a_barred_cell),
         cmocka_unit_test(test_a_leaving_cell_is_no_survivor),
         cmocka_unit_test(test_no_map_is_derived_from_a_seal_that_can_never_open),

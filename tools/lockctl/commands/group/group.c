@@ -18,7 +18,7 @@
 struct group_command {
     const struct lockctl *ctl;
     bool removes_pin;
-    const char *advertise;
+    const char *advertise, *acls_from;
     char **arguments; /* The command-line arguments after the verb (create, add, ...). */
     int count;
     /* The NAME argument as an absolute path, from malloc().  `goal.name` points into it. */
@@ -82,6 +82,10 @@ static const struct option_row group_options[] = {
     {"give-up", .argument = "CELL", .take = take_given_up, .rank = 1, .verbs = {"add"},
      .help = "also give up CELL, which is lost and has no backup, as remove --lost would; may be "
              "repeated"},
+    {"acls-from", .argument = "CELL", SETS_TEXT(struct group_command, acls_from), .rank = 1,
+     .verbs = {"add", "remove"},
+     .help = "if the root cell is lost, keep the ACLs and credentials of CELL; needed if those of "
+             "the surviving cells differ"},
     {"above", .argument = "TOKEN", .take = take_above, .max = ABOVE_MAX, .rank = 1,
      .verbs = {"add", "remove"},
      .help = "also raise all fencing tokens above TOKEN; needed only when cells are readmitted or "
@@ -229,6 +233,7 @@ static enum exit_code check_group_of_name(const struct group_command *c, struct 
     struct wire_reply reply;
     request.name = text_of(c->full_name);
     request.name.size -= below_cell(request.name).size;
+    request.level = WIRE_STALE; /* A waiting cell answers no other reads. */
     const enum exit_code code = remote_ask(entry, &request, &reply);
     if (code == EXIT_DONE && reply.error == WIRE_BAD_NAME) {
         return usage_error(c->ctl, "the cell at %s isn't part of %.*s; check --endpoints",
@@ -394,6 +399,7 @@ static enum exit_code run(struct group_command *c, const struct group_verb *verb
     }
     remotes_begin(&c->all, c->ctl);
     c->goal.entry = bytes_of_text(c->ctl->endpoints);
+    c->goal.acls_from = bytes_of_text(c->acls_from != NULL ? c->acls_from : "");
     c->goal.lost_cells = c->lost_cells;
     c->goal.restored_cells = c->restored_cells;
     c->goal.timeout_ms = (uint32_t)c->ctl->timeout_ms;
