@@ -9,7 +9,7 @@ service_sources = files(
   'core/ownership.c', 'core/queue.c', 'core/read_levels.c', 'core/reads.c', 'core/replies.c',
   'core/reports.c', 'core/service.c', 'core/session_list.c', 'core/sessions.c', 'core/shutdown.c',
   'core/snapshots.c', 'core/start.c', 'core/stretch.c', 'core/tables.c', 'core/txn.c',
-  'core/lanes.c', 'core/orphan.c', 'core/pace.c',
+  'core/lanes.c', 'core/orphan.c', 'core/pace.c', 'core/resumption.c',
   'core/waiting.c', 'core/wrapped.c', 'core/znode_orders.c',
   'core/cache/grants.c', 'core/cache/held.c', 'core/cache/index.c', 'core/cache/lease.c',
   'core/cache/marks.c', 'core/cache/sweep.c',

@@ -107,6 +107,8 @@ struct service {
     uint64_t clock_counted_ms; /* From when on the next step of the cell's clock counts. */
     bool clock_proposed;       /* A CLOCK command is proposed, but not applied yet. */
 
+    struct hash_table interrupted; /* Connections; see resumption.h. */
+
     struct access *access;
     struct backlog *backlog;
     struct budgets *budgets;

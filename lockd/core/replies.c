@@ -4,12 +4,16 @@
  */
 #include "lockd/core/core.h"
 #include "lockd/core/exceeded.h"
+#include "lockd/core/resumption.h"
 
 #include "paxos/base/pure.h"
 
 struct service_reply *reply_add(struct service *s, uint64_t client, uint64_t tag, unsigned op,
                                 enum service_outcome outcome)
 {
+    if (outcome == SERVICE_NOT_MASTER || (outcome == SERVICE_UNKNOWN && s->epoch == 0)) {
+        resumption_interrupt(s, client, op);
+    }
     s->replies = table_grow(s, s->replies, s->replies_count, &s->replies_capacity,
                             (size_t)s->replies_count + 1, sizeof *s->replies);
     struct service_reply *reply = &s->replies[s->replies_count++];
@@ -75,6 +79,7 @@ void reply_not_master(struct service *s, uint64_t client, uint64_t tag, unsigned
         reply_add(s, client, tag, op, SERVICE_NOT_MASTER);
         return;
     }
+    resumption_interrupt(s, client, op);
     s->refusals = table_grow(s, s->refusals, s->refusals_count, &s->refusals_capacity,
                              s->refusals_count + 1, sizeof *s->refusals);
     s->refusals[s->refusals_count++] = (struct refusal){.client = client, .tag = tag, .op = op};

@@ -26,6 +26,7 @@
 #include "lockd/core/pace.h"
 #include "lockd/core/read_levels.h"
 #include "lockd/core/reads.h"
+#include "lockd/core/resumption.h"
 #include "lockd/core/sessions.h"
 #include "lockd/core/snapshots.h"
 #include "lockd/core/twophase/twophase.h"
@@ -184,10 +185,12 @@ static void request_write(struct service *s, const struct service_request *reque
                           struct bytes path)
 {
     const enum lease_rc rc = check_write(request);
-    if (rc == LEASE_OK) {
-        commands_request(s, request, path);
-    } else {
+    if (rc != LEASE_OK) {
         refuse_request(s, request, rc);
+    } else if (s->interrupted.count > 0 && !resumption_admits(s, request)) {
+        reply_to(s, request, SERVICE_NOT_MASTER);
+    } else {
+        commands_request(s, request, path);
     }
 }
 
@@ -325,6 +328,7 @@ static void forget_all(struct service *s)
     refusals_forget(s);
     for (uint32_t i = 0; i < s->forgotten_count; i++) {
         caches_forget(s, s->forgotten[i]);
+        resumption_forget(s, s->forgotten[i]);
         waiting_forget(s, s->forgotten[i]);
         watches_forget(s, s->forgotten[i]);
         if (SERVES_ZOOKEEPER(s)) {

@@ -24,6 +24,7 @@
 #include "lockd/core/pace.h"
 #include "lockd/core/read_levels.h"
 #include "lockd/core/reads.h"
+#include "lockd/core/resumption.h"
 #include "lockd/core/sessions.h"
 #include "lockd/core/snapshots.h"
 #include "lockd/core/twophase/twophase.h"
@@ -120,6 +121,7 @@ void service_free(struct service *s)
     tables_free(s);
     pace_free(s);
     refusals_free(s);
+    resumption_free(s);
     table_free(s, s->replies, s->replies_capacity, sizeof *s->replies);
     s->allocator.release(s->allocator.context, s, sizeof *s);
 }

@@ -112,6 +112,47 @@ static void the_wait_costs_no_session(void **state)
     pair_free(&p);
 }
 
+static void submit_put(struct cell *cell, uint64_t client, uint64_t tag, uint64_t number,
+                       uint64_t ack_floor)
+{
+    struct service_request request = request_of(OP_NODE_PUT, tag, HOLDER);
+    request.name = word("/ls/g/d/f");
+    request.client = client;
+    request.request = number;
+    request.ack_floor = ack_floor;
+    submit(cell, 0, &request);
+}
+
+static void a_late_command_does_not_overtake_one_that_was_refused(void **state)
+{
+    (void)state;
+    struct pair p = linked_group(1);
+    open_session(p.east, 0, 1, HOLDER);
+    restart(&p, 1);
+    submit_put(p.east, /* client= */ 1, /* tag= */ 2, /* number= */ 1, /* ack_floor= */ 0);
+    submit_put(p.east, /* client= */ 1, /* tag= */ 3, /* number= */ 2, /* ack_floor= */ 0);
+    confirm(&p, 0, p.east->now_ms);
+    pass(p.east, 1);
+
+    /* Only the first command has been resent, on another connection. */
+    submit_put(p.east, /* client= */ 2, /* tag= */ 4, /* number= */ 1, /* ack_floor= */ 0);
+    settle(p.east);
+    submit_put(p.east, /* client= */ 1, /* tag= */ 5, /* number= */ 3, /* ack_floor= */ 0);
+    settle(p.east);
+    assert_int_equal(outcome_of(p.east, 4), SERVICE_DONE);
+    assert_int_equal(outcome_of(p.east, 5), SERVICE_NOT_MASTER);
+
+    /* A client that keeps its connection can pipeline again, and can give a request up. */
+    submit_put(p.east, /* client= */ 1, /* tag= */ 6, /* number= */ 2, /* ack_floor= */ 0);
+    submit_put(p.east, /* client= */ 1, /* tag= */ 7, /* number= */ 3, /* ack_floor= */ 0);
+    submit_put(p.east, /* client= */ 1, /* tag= */ 8, /* number= */ 5, /* ack_floor= */ 4);
+    settle(p.east);
+    for (uint64_t tag = 6; tag <= 8; tag++) {
+        assert_int_equal(outcome_of(p.east, tag), SERVICE_DONE);
+    }
+    pair_free(&p);
+}
+
 static void a_confirmed_master_waits_for_the_acls_but_not_forever(void **state)
 {
     (void)state;
@@ -285,6 +326,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(after_a_restart_no_replica_serves_until_the_cell_is_confirmed),
         cmocka_unit_test(the_wait_costs_no_session),
+        cmocka_unit_test(a_late_command_does_not_overtake_one_that_was_refused),
         cmocka_unit_test(a_confirmed_master_waits_for_the_acls_but_not_forever),
         cmocka_unit_test(a_cell_that_has_never_heard_a_yes_waits_only_briefly),
         cmocka_unit_test(after_a_long_pause_only_new_questions_count),
