@@ -213,9 +213,9 @@ static void on_attempt_ended(struct mover *m)
     if (m->migration.result == MIGRATION_THAWED) {
         current(m)->unbound_ms = 0; /* All holders were bound, so a wait for one begins again. */
     }
-    /* The holders of the other directories couldn't bind while a large one stalled both cells. */
-    for (uint32_t i = 0; m->migration.large && m->migration.number != 0 && i < m->window.count;
-         i++) {
+    /* No holder could bind while a large directory stalled both cells, or a cell didn't answer. */
+    const bool has_stalled = (m->migration.large && m->migration.number != 0) || m->repeats > 0;
+    for (uint32_t i = 0; has_stalled && i < m->window.count; i++) {
         m->window.slots[i].unbound_ms = 0;
     }
     if (m->migration.result == MIGRATION_DONE) {

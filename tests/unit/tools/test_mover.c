@@ -384,6 +384,33 @@ static void test_an_attempt_is_no_wait_for_a_holder(void **state)
     world_end(&w);
 }
 
+/* The source doesn't answer the first FREEZE for long, and the holder's binding ends meanwhile. */
+static void stall_and_unbind(struct world *w, struct cell *to, const struct group_order *order)
+{
+    const bool is_first_freeze = order->step == GROUP_FREEZE && w->steps[GROUP_FREEZE] == 1;
+    to->down = is_first_freeze;
+    if (order->step == GROUP_PROBE && w->steps[GROUP_PROBE] % 2 == 0) {
+        bind_holder(w, w->orders + 1, PARTNER);
+    } else if (is_first_freeze) {
+        w->now_ms += MOVER_TIMEOUT_MS_DEFAULT / 2;
+        bind_holder(w, w->orders + 1, /* partner= */ 0);
+    }
+}
+
+static void test_a_stall_is_no_wait_for_a_holder(void **state)
+{
+    (void)state;
+    struct world w;
+    prepare_to_empty_a(&w, 1);
+    must(w.cells[A].l, acquire(HOLDER, 1, "n0", LEASE_EXCLUSIVE));
+    w.before = stall_and_unbind;
+    struct mover_goal goal = goal_of(&w, MOVER_MOVE, "n0", B);
+    goal.bind_ms = MOVER_TIMEOUT_MS_DEFAULT / 4;
+    succeed(&w, goal);
+    assert_int_equal(w.steps[GROUP_FREEZE], 3);
+    world_end(&w);
+}
+
 /* TEST_MOVER_NAMES sets the size for a measurement. */
 static void test_orders_are_linear_in_the_names(void **state)
 {
@@ -414,6 +441,7 @@ int main(void)
         cmocka_unit_test(test_names_that_cannot_move_hold_up_no_others),
         cmocka_unit_test(test_thawed_and_refused_moves),
         cmocka_unit_test(test_an_attempt_is_no_wait_for_a_holder),
+        cmocka_unit_test(test_a_stall_is_no_wait_for_a_holder),
         cmocka_unit_test(test_move_that_others_finish_counts),
         cmocka_unit_test(test_orders_are_linear_in_the_names),
     };
