@@ -174,7 +174,8 @@ void loop_log_waiting(struct loop *l, uint64_t now_ms)
         return;
     }
     service_status(l->service, now_ms, &status);
-    if (status.waiting_ms > SERVICE_DOUBT_MS + STEWARD_DOUBT_TICK_MS) {
+    if (status.report.group_waiting &&
+        status.waiting_ms > SERVICE_DOUBT_MS + STEWARD_DOUBT_TICK_MS) {
         trace_event(TRACE_WARN, "group.waiting",
                     trace_text("reason", "the cell was down, and serves no client until another "
                                          "cell confirms that it is still a member"),
