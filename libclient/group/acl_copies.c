@@ -10,9 +10,9 @@
  * The masters copy too (lockd/steward/acl_sync.h), but only after a second or two, and not in every
  * group.  A call that succeeds has changed all cells.
  */
-#include "libclient/engine/internal.h"
 #include "libclient/group/acl_copier.h"
 #include "libclient/group/all_cells.h"
+#include "libclient/group/internal.h"
 
 #include <stdlib.h>
 
@@ -204,6 +204,13 @@ static void begin_copiers(struct copies *all, uint64_t now_ms)
     }
 }
 
+/* A restored cell has the root cell's name, but outdated lists. */
+static bool is_stranger(const struct engine *e)
+{
+    const struct group_cell *cell = cell_of_engine(e);
+    return cell != NULL && e->in_group.cell_id != 0 && e->in_group.cell_id != cell->id;
+}
+
 static bool proceed(struct fanout *f, uint64_t now_ms)
 {
     struct copies *all = LIST_ELEMENT(f, struct copies, fanout);
@@ -211,7 +218,12 @@ static bool proceed(struct fanout *f, uint64_t now_ms)
         return true;
     }
     all->references = 1;
-    if (f->rc == LOCKD_OK) {
+    if (f->rc == LOCKD_OK && is_stranger(all->task.origin)) {
+        JOIN(all->answer->detail,
+             "written, but only in a cell that isn't a member of the group; if it was restored, "
+             "repeat the change after lockctl group add");
+        all->answer->public.rc = LOCKD_E_UNKNOWN;
+    } else if (f->rc == LOCKD_OK) {
         begin_copiers(all, now_ms);
     }
     on_copier_ended(all, now_ms, /* cell= */ NULL, f->rc == LOCKD_OK ? NULL : f->why);

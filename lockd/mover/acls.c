@@ -103,16 +103,15 @@ bool mover_refuse_unclear_acls(struct mover *m)
     return other != NULL;
 }
 
-void mover_warn_of_old_acls(struct mover *m)
+void mover_note_replaced_acls(struct mover *m)
 {
     const struct peer *source = source_of_acls(m);
     const struct peer *root = mover_peer(m, m->change.target.map.cells[0].id);
     if (root_is_lost(m) && m->goal.acls_from.size == 0 && source != NULL &&
-        source->cell.is_waiting &&
         source->cell.report.acls_digest != root->cell.report.acls_digest) {
         mover_note(m,
-                   "warning: the ACLs of %.*s will replace those of the backup; if %.*s was "
-                   "already down when the backup was made, interrupt this command, and add "
+                   "the ACLs of %.*s will replace those of the backup; if %.*s was already down or "
+                   "cut off when the backup was made, interrupt this command, and add "
                    "--acls-from %.*s",
                    SHOWN(source->cell.name), SHOWN(source->cell.name), SHOWN(root->cell.name));
     }

@@ -413,8 +413,8 @@ bool mover_align_acls(struct mover *m, const struct peer *peer);
  * cell's ACLs to keep. */
 bool mover_refuse_unclear_acls(struct mover *m);
 
-/* Warns if the ACLs of a cell that was down are about to replace those of a restored root cell. */
-void mover_warn_of_old_acls(struct mover *m);
+/* Tells the operator if a survivor's ACLs are about to replace those of a restored root cell. */
+void mover_note_replaced_acls(struct mover *m);
 
 /* ---------------------------------------------------------- the other files */
 

@@ -120,7 +120,7 @@ static void begin_wait(struct mover *m)
     m->remembered.leases_end_ms = m->now_ms + m->goal.lost_ms;
     m->remembered.epoch = m->in_force.map.epoch;
     m->remembered.marks_count = 0;
-    mover_warn_of_old_acls(m);
+    mover_note_replaced_acls(m);
     for (uint32_t i = 0; i < m->change.count; i++) {
         const struct peer *peer = m->change.peers[i];
         if (needs_mark(peer)) {

@@ -16,7 +16,7 @@ from harness.protection import ADMIN, HOST, certificate, replica_files
 from harness.tap import Threads, case, main, wait_for
 from harness.user import give_away
 
-CONFLICT, NO_NODE, DENIED = 65, 66, 77
+CONFLICT, NO_NODE, UNKNOWN, DENIED = 65, 66, 73, 77
 
 
 def fill(group: Group) -> None:
@@ -34,6 +34,9 @@ def restore(group: Group, name: str, survivor: str) -> None:
     ok(group[survivor].admin("put", "acl/users", "tester\nlate\nlist admins"))
     group.restore(name, group[name].folder / "backup")
     assert b"no name is served" in group[name].lockctl("health").stdout
+    if group[name] is group.root:  # Its outdated list must not reach the survivor.
+        fails(UNKNOWN, group.root.admin("put", "acl/users", "tester\nlist admins"),
+              "only in a cell")
 
 
 def add_again(group: Group, name: str, survivor: str) -> None:

@@ -220,8 +220,6 @@ static void test_a_backup_may_have_newer_acls_than_a_cell_that_was_down(void **s
     must(w.cells[A].l, create("acl", LEASE_DIRECTORY, ""));
     restore(&w, A, back_up(&w, A));
     open_locks(&w.cells[A]);
-    w.cells[B].is_waiting = true;
-    w.before = confirm_on_request;
     struct mover_goal goal = through(B, adding(&w, A));
     assert_int_equal(run_for(&w, goal, 40), KILLED);
     assert_non_null(strstr(w.notes, "add --acls-from a"));

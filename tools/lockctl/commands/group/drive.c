@@ -183,6 +183,11 @@ static enum exit_code end(const struct drive *d, const struct mover_goal *goal,
         fflush(stdout);
         znodes_left_warn(&d->znodes, d->ctl, goal->cell);
     }
+    if (outcome == MOVER_DONE && goal->acls_from.size > 0 && mover_totals(d->mover).changes == 0) {
+        print_error(d->ctl, "warning",
+                    "--acls-from had no effect, because the recovery was already complete; check "
+                    "the access lists, and lockctl credential list");
+    }
     if (outcome == MOVER_UNREACHABLE && d->silent != NULL) {
         print_error(d->ctl, /* name= */ NULL, "%s", remote_trouble(d->silent));
     }
