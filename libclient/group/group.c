@@ -298,6 +298,15 @@ static bool confirms(const struct call *c, const struct wire_reply *reply)
            c->wire_id >> SLOT_BITS > c->engine->in_group.confirm_after;
 }
 
+/* A lagging replica may not know yet that its cell has joined the group.  It then rejects paths
+ * under "/ls/<group>", and calls a name missing instead of redirecting the client. */
+static bool may_predate_joining(const struct call *c, const struct wire_reply *reply)
+{
+    return reply->error == WIRE_BAD_NAME ||
+           (c->request.level == WIRE_SEQUENTIAL && reply->has_position && reply->group_epoch == 0 &&
+            group_map_of(c->engine) != NULL);
+}
+
 bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     struct engine *e = c->engine;
@@ -327,10 +336,8 @@ bool group_answered(struct call *c, uint64_t now_ms, const struct wire_reply *re
         binding_requested(c, now_ms, reply->bind);
     }
     const bool is_routed = route_name(c).size > 0;
-    if (reply->error == WIRE_BAD_NAME && is_routed && call_is_replica_read(c)) {
+    if (is_routed && call_is_replica_read(c) && may_predate_joining(c, reply)) {
         call_detach(c);
-        /* A lagging replica may not know yet that its cell has joined the group, and then rejects
-         * paths under "/ls/<group>".  Retry the read at the master. */
         call_require_master(c);
         group_enqueue(c, /* front= */ false);
         return true;

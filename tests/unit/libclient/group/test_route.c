@@ -257,6 +257,21 @@ static void test_sequential_reads(void **state)
     assert_int_equal(r->min_revision, 950);
 }
 
+static void test_a_replica_that_predates_the_joining_is_not_believed(void **state)
+{
+    struct cells *g = *state;
+    struct outcome o = {.times = 0};
+    struct wire_request read = named(OP_NODE_STAT, "/ls/local/w/f");
+    read.level = WIRE_SEQUENTIAL;
+    submit(g, NULL, read, &o);
+    const struct wire_request *r = got(g, WEST, OP_NODE_STAT);
+    assert_int_equal(r->level, WIRE_SEQUENTIAL);
+    reply(&g->of[WEST].w, r,
+          (struct wire_reply){.error = WIRE_NO_NODE, .has_position = true, .epoch = 65537});
+    assert_int_equal(got(g, WEST, OP_NODE_STAT)->level, WIRE_LINEARIZABLE);
+    assert_int_equal(o.times, 0);
+}
+
 static void test_only_given_stays(void **state)
 {
     struct cells *g = cells_new(/* only_given= */ true);
@@ -313,6 +328,7 @@ int main(void)
         GROUP_TEST(test_restored_cell_is_found_at_new_endpoints),
         GROUP_TEST(test_hint_to_a_dead_cell_is_dropped),
         GROUP_TEST(test_sequential_reads),
+        GROUP_TEST(test_a_replica_that_predates_the_joining_is_not_believed),
         GROUP_TEST(test_only_given_stays),
         GROUP_TEST(test_close_ends_calls_at_all_cells),
         GROUP_TEST(test_map_leads_to_no_local_socket),
