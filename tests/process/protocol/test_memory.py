@@ -27,15 +27,15 @@ def send_all(connection, method, requests):
             connection.answer()
 
 
-def leave_little_memory(replica):
-    limit_mib = replica.rss_kib() // 1024 + 24
+def leave_little_memory(replica, mib=24):
+    limit_mib = replica.rss_kib() // 1024 + mib
     replica.terminate()
     replica.write_config(memory_limit_mib=limit_mib)
     replica.start()
 
 
-def start_with_little_memory(cell):
-    leave_little_memory(cell.start())
+def start_with_little_memory(cell, mib=24):
+    leave_little_memory(cell.start(), mib)
     return cell.master()
 
 
@@ -59,7 +59,7 @@ def _():
 @case("TLS connections that fill the memory give way to other users", seconds=120)
 def _():
     with Cell(count=1, principals=("leaky",)) as cell, contextlib.ExitStack() as stack:
-        master = start_with_little_memory(cell)
+        master = start_with_little_memory(cell, mib=16)  # About 600 connections fill that.
         if cell.plain:
             raise Skip("plain connections need little memory")
         with contextlib.suppress(Closed, OSError, RpcError):
