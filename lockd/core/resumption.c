@@ -15,7 +15,7 @@ enum { PREDECESSORS_MAX = 1024 };
 struct interrupted {
     struct hash_link by_client;
     uint64_t client;
-    uint64_t session, request; /* Of the last admitted command: its session's highest request. */
+    uint64_t session, request; /* The session admitted last, and its highest admitted request. */
 };
 
 static uint64_t hash_of(const void *context, const struct hash_link *link)

@@ -110,8 +110,8 @@ void mover_note_replaced_acls(struct mover *m)
     if (root_is_lost(m) && m->goal.acls_from.size == 0 && source != NULL &&
         source->cell.report.acls_digest != root->cell.report.acls_digest) {
         mover_note(m,
-                   "the ACLs of %.*s will replace those of the backup; if %.*s was already down or "
-                   "cut off when the backup was made, interrupt this command, and add "
+                   "the group will keep the access lists of %.*s, not the backup's; if %.*s was "
+                   "down or cut off when the backup was made, interrupt this command, and add "
                    "--acls-from %.*s",
                    SHOWN(source->cell.name), SHOWN(source->cell.name), SHOWN(root->cell.name));
     }

@@ -413,7 +413,7 @@ bool mover_align_acls(struct mover *m, const struct peer *peer);
  * cell's ACLs to keep. */
 bool mover_refuse_unclear_acls(struct mover *m);
 
-/* Tells the operator if a survivor's ACLs are about to replace those of a restored root cell. */
+/* Tells the operator if a restored root cell is about to get a survivor's different ACLs. */
 void mover_note_replaced_acls(struct mover *m);
 
 /* ---------------------------------------------------------- the other files */

@@ -84,8 +84,8 @@ static const struct option_row group_options[] = {
              "repeated"},
     {"acls-from", .argument = "CELL", SETS_TEXT(struct group_command, acls_from), .rank = 1,
      .verbs = {"add", "remove"},
-     .help = "if the root cell is lost, keep the ACLs and credentials of CELL; needed if those of "
-             "the surviving cells differ"},
+     .help = "if the root cell is lost, keep CELL's access lists and credentials; needed if the "
+             "surviving cells have different ones"},
     {"above", .argument = "TOKEN", .take = take_above, .max = ABOVE_MAX, .rank = 1,
      .verbs = {"add", "remove"},
      .help = "also raise all fencing tokens above TOKEN; needed only when cells are readmitted or "
