@@ -78,6 +78,7 @@ def send_while_stopped(group: Group, stopped: str, reserved: str, txn: Txn) -> C
                                        for name in group.cells])  # The coordinator now knows all.
     wait_until_idle(group)
     connection = group.root.master().connect()
+    connection.call("cell.status")  # Reads TLS's session ticket, which would pass for the answer.
     group[stopped].replicas[0].pause()
     connection.request("node.txn", **txn)
     wait_for(f"a reservation in {reserved}", lambda: count(group[reserved], "reservations")
