@@ -2,6 +2,7 @@
  *
  * main.c -- the command line of lockd.
  */
+#include "lease/api/group_map.h"
 #include "libclient/shared/tls/secret.h"
 #include "lockd/audit/audit.h"
 #include "lockd/config/config.h"
@@ -40,7 +41,8 @@ enum {
     OPTION_JOIN,
     OPTION_FORCE,
     OPTION_SALVAGE,
-    OPTION_REVOKE
+    OPTION_REVOKE,
+    OPTION_GROUP
 };
 
 enum command { COMMAND_RUN, COMMAND_INIT, COMMAND_ADOPT, COMMAND_RECOVER, COMMAND_RESTORE };
@@ -56,8 +58,7 @@ struct arguments {
     enum command command;
     bool join;
     bool force;
-    bool salvage;
-    bool revoke;
+    struct boot_options new_cell;
     const char *backup; /* For restore. */
     bool dev;
     bool check;
@@ -97,6 +98,8 @@ static const struct argp_option options[] = {
      "with recover: use what is readable of a damaged store", 1},
     {"revoke-credentials", OPTION_REVOKE, NULL, 0,
      "with recover or restore: revoke all credentials in the new cell", 1},
+    {"group", OPTION_GROUP, "NAME", 0,
+     "with recover or restore: the cell was in this group, even if the data predates that", 1},
     {"log-level", OPTION_LEVEL, "LEVEL", 0, "error, warn, info (default) or debug", 2},
     {"h", OPTION_HELP, NULL, OPTION_HIDDEN, NULL, 0}, /* Short for --help, not for --http. */
     {0},
@@ -122,11 +125,12 @@ static void check_arguments(const struct argp_state *state, const struct argumen
         argp_error(state, "--join is only valid with init");
     } else if (arguments->force && arguments->command != COMMAND_RECOVER) {
         argp_error(state, "--force is only valid with recover");
-    } else if (arguments->salvage && arguments->command != COMMAND_RECOVER) {
+    } else if (arguments->new_cell.salvage && arguments->command != COMMAND_RECOVER) {
         argp_error(state, "--salvage is only valid with recover");
-    } else if (arguments->revoke && arguments->command != COMMAND_RECOVER &&
-               arguments->command != COMMAND_RESTORE) {
-        argp_error(state, "--revoke-credentials is only valid with recover or restore");
+    } else if ((arguments->new_cell.revoke || arguments->new_cell.group != NULL) &&
+               arguments->command != COMMAND_RECOVER && arguments->command != COMMAND_RESTORE) {
+        argp_error(state, "%s is only valid with recover or restore",
+                   arguments->new_cell.revoke ? "--revoke-credentials" : "--group");
     } else if (arguments->command == COMMAND_RESTORE && arguments->backup == NULL) {
         argp_error(state, "restore needs the file that `lockctl backup` has written");
     }
@@ -188,10 +192,16 @@ static error_t parse(int key, char *value, struct argp_state *state)
         arguments->force = true;
         return 0;
     case OPTION_SALVAGE:
-        arguments->salvage = true;
+        arguments->new_cell.salvage = true;
         return 0;
     case OPTION_REVOKE:
-        arguments->revoke = true;
+        arguments->new_cell.revoke = true;
+        return 0;
+    case OPTION_GROUP:
+        if (!group_name_valid(bytes_of(value, strlen(value)))) {
+            argp_error(state, "--group needs the name that `lockctl group show` prints");
+        }
+        arguments->new_cell.group = value;
         return 0;
     case OPTION_LEVEL:
         if (!trace_level_parse(value, &level)) {
@@ -219,10 +229,9 @@ static bool run_subcommand(const struct arguments *arguments, const struct confi
     case COMMAND_ADOPT:
         return command_adopt(config, arguments->config);
     case COMMAND_RECOVER:
-        return command_recover(config, arguments->config, arguments->force, arguments->salvage,
-                               arguments->revoke);
+        return command_recover(config, arguments->config, arguments->force, arguments->new_cell);
     case COMMAND_RESTORE:
-        return command_restore(config, arguments->config, arguments->backup, arguments->revoke);
+        return command_restore(config, arguments->config, arguments->backup, arguments->new_cell);
     case COMMAND_RUN:
         break;
     }

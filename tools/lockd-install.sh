@@ -12,14 +12,15 @@ unset LOCKD_CREDENTIAL_FILE LOCKD_TLS_NAME LOCKD_OUTPUT LOCKD_VERBOSE CDPATH
 
 usage() {
     cat <<'EOF'
-Usage: lockd-install [--root DIR] [--restore BACKUP [--revoke-credentials]]
-                     [--force] FOLDER
+Usage: lockd-install [--root DIR] [--restore BACKUP [--revoke-credentials]
+                     [--group NAME]] [--force] FOLDER
 Install and start the replica of a FOLDER that lockctl setup has written, or
 update its certificates and configuration.  Run it as root.
 
   --restore BACKUP  create the store from a backup, as the only member of a new cell
   --revoke-credentials
                     with --restore: revoke all credentials of the backup
+  --group NAME      with --restore: the cell was in this group, even if the backup is older
   --root DIR        put all files below DIR, owned by you
   --force           skip the checks of machine, ports, the folder's age and certificates
 EOF
@@ -439,7 +440,8 @@ install_files() {
 make_store() {
     if [ -n "$backup" ]; then
         # The service may be unable to read the backup.
-        report=$(lockd restore "$backup" ${revoke:+--revoke-credentials} --config "$config")
+        report=$(lockd restore "$backup" ${revoke:+--revoke-credentials} \
+            ${group:+"--group=$group"} --config "$config")
         printf '%s\n' "$report" | sed '/^Next:/,$d'
         echo "Next: drop the other hosts with lockctl setup --remove, and --add new ones."
     elif [ "$joins" = yes ]; then
@@ -474,7 +476,7 @@ start_or_reload() {
 
 # --------------------------------------------------------------------------- main
 
-root='' backup='' revoke='' force='' folder=''
+root='' backup='' revoke='' group='' force='' folder=''
 while [ $# -gt 0 ]; do
     case $1 in
     -h | --help) usage && exit ;;
@@ -482,9 +484,10 @@ while [ $# -gt 0 ]; do
     --revoke-credentials) revoke=yes ;;
     --root=?*) root=${1#*=} ;;
     --restore=?*) backup=${1#*=} ;;
-    --root | --restore)
+    --group=?*) group=${1#*=} ;;
+    --root | --restore | --group)
         [ -n "${2:-}" ] || misused "$1 needs an argument"
-        if [ "$1" = --root ]; then root=$2; else backup=$2; fi
+        case $1 in --root) root=$2 ;; --restore) backup=$2 ;; *) group=$2 ;; esac
         shift
         ;;
     -*) misused "unknown option" ;;
@@ -497,6 +500,7 @@ while [ $# -gt 0 ]; do
 done
 [ -n "$folder" ] || misused "FOLDER is missing"
 [ -z "$revoke" ] || [ -n "$backup" ] || misused "--revoke-credentials needs --restore"
+[ -z "$group" ] || [ -n "$backup" ] || misused "--group needs --restore"
 [ -d "$folder" ] || die "FOLDER isn't a folder"
 copied='ca.pem crl.pem replica.key replica.pem manifest'
 for name in $copied lockd.json; do

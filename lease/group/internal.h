@@ -244,6 +244,10 @@ void binding_on_session_ended(struct lease_state *l, const struct session *sessi
  * alive.  A migration of their directory then waits until the session has expired. */
 void binding_on_session_ending(struct lease_state *l, const struct session *session);
 
+/* Stores the text of a map in the file GROUP_FILE, and parses it into `l->group->map`.  The file is
+ * created without an owner and without ACLs. */
+void group_write_map(struct lease_state *l, const struct lease_at *at, struct bytes text);
+
 /* Takes the cell out of service in its group until a shard map lists it again.  Call early when a
  * new cell is built from old state, as in a restore from backup. */
 void group_restored(struct lease_state *l);

@@ -291,9 +291,7 @@ static void keep_overrides_of(struct lease_state *l, uint64_t seal)
     }
 }
 
-/* Stores the text of a map in the file GROUP_FILE, and parses it into `l->group->map`.  The file is
- * created without an owner and without ACLs. */
-static void write_map(struct lease_state *l, const struct lease_at *at, struct bytes text)
+void group_write_map(struct lease_state *l, const struct lease_at *at, struct bytes text)
 {
     struct node_lookup lookup = {.parent = l->root, .name = group_file_name()};
     struct node *file = node_child(l->root, lookup.name);
@@ -355,7 +353,7 @@ static void put_in_force(struct lease_state *l, const struct lease_at *at,
      * give it names that another cell used before, and a name's fencing tokens and instance numbers
      * must never decrease. */
     group_relocated(l, at, bytes_of(NULL, 0), floor, order->open.revision_floor);
-    write_map(l, at, piece_data(l, g->seal, 0));
+    group_write_map(l, at, piece_data(l, g->seal, 0));
     keep_overrides_of(l, is_in_map ? g->seal : 0);
     g->membership = is_in_map ? GROUP_MEMBER : GROUP_FORMER;
     /* Unpack the incoming migration before the outgoing one.  If both carry the same directory,
@@ -431,7 +429,7 @@ enum group_verdict order_give_up(struct lease_state *l, const struct lease_at *a
     keep_overrides_of(l, 0);
     unseal(l);
     group_relocated(l, at, bytes_of(NULL, 0), /* revision= */ 0, /* instances= */ 0);
-    write_map(l, at, order->give_up.map);
+    group_write_map(l, at, order->give_up.map);
     return GROUP_DONE;
 }
 

@@ -78,22 +78,29 @@ struct boot_new_cell {
     bool is_empty;           /* No state was left. */
     bool has_first_lists;    /* So it got those of the configured first administrator. */
     bool is_open;            /* It has no access lists. */
+    bool has_assumed_map;    /* Only the operator has said that it was in a group. */
     struct boot_credentials credentials;
+};
+
+/* The operator's options for a new cell. */
+struct boot_options {
+    bool salvage;      /* Accept any damage of the store. */
+    bool revoke;       /* Leave no valid credential. */
+    const char *group; /* The lost cell's group, even if the data predates it; NULL: not given. */
 };
 
 /* `lockd recover`, for a cell that has lost its majority for good.  Makes a new cell from this
  * replica's store, with this replica as the only member.  `wall_ms` is the Unix time.  The new
  * cell's numbers continue from it, so that none is issued twice.
  *
- * A store that only lacks its last transactions is accepted.  With `salvage`, so is any damage.
- * `losses` gets a line for each of these losses.  With `revoke`, the new cell has no valid
- * credential. */
-bool boot_recover(const struct config *config, uint64_t wall_ms, bool salvage, bool revoke,
+ * A store that lacks only its last transactions is accepted.  `losses` gets a line per loss. */
+bool boot_recover(const struct config *config, uint64_t wall_ms, struct boot_options options,
                   FILE *losses, struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX]);
 
 /* `lockd restore`: the same from a backup, for a replica without a store. */
-bool boot_restore(const struct config *config, const char *file, uint64_t wall_ms, bool revoke,
-                  struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX]);
+bool boot_restore(const struct config *config, const char *file, uint64_t wall_ms,
+                  struct boot_options options, struct boot_new_cell *ret_cell,
+                  char ret_error[BOOT_ERROR_MAX]);
 
 /* Does data_dir have a store.db.before.N? */
 bool boot_has_earlier_stores(const struct config *config);

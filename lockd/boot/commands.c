@@ -81,8 +81,9 @@ static void print_time(uint64_t wall_ms)
     printf("%s", text);
 }
 
-static void print_credentials(const char *file, const struct boot_credentials *all)
+static void print_credentials(const char *file, const struct boot_new_cell *new_cell)
 {
+    const struct boot_credentials *all = &new_cell->credentials;
     if (all->count == 0) {
         return;
     }
@@ -112,8 +113,9 @@ static void print_credentials(const char *file, const struct boot_credentials *a
     if (all->root_cell[0] != '\0') {
         printf("      This holds only until `lockctl group add` readmits the cell.  It then gets "
                "the credentials of a surviving cell, with their revocations, or if none survives, "
-               "those of the root cell, %s.\n",
-               all->root_cell);
+               "those of the root cell%s%s.\n",
+               new_cell->has_assumed_map ? "" : ", ",
+               new_cell->has_assumed_map ? "" : all->root_cell);
     }
     printf("\n");
 }
@@ -150,13 +152,19 @@ static void print_new_cell(const struct config *config, const char *file,
         "\n",
         (unsigned long long)new_cell->sessions, new_cell->closed_ms / 1000,
         (unsigned long long)new_cell->revision, (unsigned long long)new_cell->first_revision);
-    print_credentials(file, &new_cell->credentials);
+    print_credentials(file, new_cell);
     if (new_cell->group_backup != 0) {
         printf("Group: this is one cell of the group backup %016llx.  Its map has no address of "
                "the old group, and it serves no name yet.  Restore and start the other cells of "
                "that backup, then: lockctl --endpoints THIS-CELL group add THIS-CELL "
                "OTHER-CELL...\n\n",
                (unsigned long long)new_cell->group_backup);
+    } else if (new_cell->credentials.root_cell[0] == '\0') {
+        printf("Single: the data is from no group, so the cell serves every name.  If it has "
+               "joined a group since, its clients could become second holders of the group's "
+               "locks.  Then keep this replica stopped, and run: lockd recover --force --group "
+               "NAME --config %s\n\n",
+               file);
     }
     printf("Next: stop what is left of the old cell; its members can't come back with their "
            "stores.\n"
@@ -169,8 +177,8 @@ static void print_new_cell(const struct config *config, const char *file,
            file);
 }
 
-bool command_recover(const struct config *config, const char *file, bool force, bool salvage,
-                     bool revoke)
+bool command_recover(const struct config *config, const char *file, bool force,
+                     struct boot_options options)
 {
     if (!force) {
         return fail(
@@ -188,7 +196,7 @@ bool command_recover(const struct config *config, const char *file, bool force, 
     struct boot_new_cell new_cell = {0};
     char error[BOOT_ERROR_MAX];
     if (!owner_hand_over(config, error) ||
-        !boot_recover(config, clock_wall_ms(), salvage, revoke, stdout, &new_cell, error)) {
+        !boot_recover(config, clock_wall_ms(), options, stdout, &new_cell, error)) {
         return fail(error);
     }
     demand_tls(config);
@@ -215,17 +223,17 @@ bool command_recover(const struct config *config, const char *file, bool force, 
     if (boot_has_earlier_stores(config)) {
         printf("Stores from before earlier recoveries or repairs are kept beside it, as "
                "store.db.before.N.%s\n",
-               salvage ? "  They may have what this salvage has lost." : "");
+               options.salvage ? "  They may have what this salvage has lost." : "");
     }
     return true;
 }
 
 bool command_restore(const struct config *config, const char *file, const char *backup,
-                     bool revoke)
+                     struct boot_options options)
 {
     struct boot_new_cell new_cell = {0};
     char error[BOOT_ERROR_MAX];
-    if (!boot_restore(config, backup, clock_wall_ms(), revoke, &new_cell, error)) {
+    if (!boot_restore(config, backup, clock_wall_ms(), options, &new_cell, error)) {
         return fail(error);
     }
     demand_tls(config);

@@ -10,7 +10,7 @@
 #ifndef LOCKD_BOOT_COMMANDS_H
 #define LOCKD_BOOT_COMMANDS_H
 
-#include "lockd/config/config.h"
+#include "lockd/boot/boot.h"
 
 /* Makes the store of a new replica, for a new cell or, with `join`, for an existing one. */
 bool command_init(const struct config *config, const char *file, bool join);
@@ -20,11 +20,10 @@ bool command_init(const struct config *config, const char *file, bool join);
 bool command_adopt(const struct config *config, const char *file);
 
 /* Make a new cell from what is left of a lost one: from this replica's store, but only with
- * `force`, or from a backup.  `salvage`: even if the store is damaged.  `revoke`: the new cell
- * gets no valid credential. */
-bool command_recover(const struct config *config, const char *file, bool force, bool salvage,
-                     bool revoke);
+ * `force`, or from a backup. */
+bool command_recover(const struct config *config, const char *file, bool force,
+                     struct boot_options options);
 bool command_restore(const struct config *config, const char *file, const char *backup,
-                     bool revoke);
+                     struct boot_options options);
 
 #endif

@@ -52,8 +52,7 @@ struct recovery {
      * a backup, the time when it was made. */
     uint64_t wall_ms;
     bool failed;
-    bool salvage;
-    bool revoke; /* All credentials. */
+    struct boot_options options;
     FILE *losses;
 };
 
@@ -225,7 +224,8 @@ static uint64_t start_new_cell(struct recovery *recovery, uint64_t round, uint64
                               round << 16 | NEW_CELL_EPOCH_IDS, LEASE_SESSION_MS_MAX);
     ret_cell->first_revision = lease_position(recovery->state).revision;
     ret_cell->is_open = lease_has_no_acls(recovery->state);
-    boot_take_credentials(recovery->state, recovery->revoke, wall_ms, &ret_cell->credentials);
+    boot_take_credentials(recovery->state, recovery->options.revoke, wall_ms,
+                          &ret_cell->credentials);
     return round;
 }
 
@@ -280,6 +280,37 @@ static bool check_clock(const struct recovery *recovery, uint64_t wall_ms,
                   "this machine's clock is behind the recovered data, and the new cell's "
                   "revisions continue from the clock, so that none is issued twice; set the "
                   "clock first");
+}
+
+/* Keeps the cell from serving names that its group may have given to other cells.  `id` is the lost
+ * cell's, or 0 if that is unknown. */
+static bool apply_group(const struct recovery *recovery, uint64_t id,
+                        struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX])
+{
+    const char *group = recovery->options.group;
+    const struct group_map *map = lease_group_map(recovery->state);
+    if (group == NULL || (map != NULL && group_is_word(map->name, group))) {
+        return true;
+    }
+    if (map != NULL && map->epoch > 1) { /* The first map may come from a mistyped --group. */
+        snprintf(ret_error, BOOT_ERROR_MAX,
+                 "--group: the data is from the group %.*s; correct the name, or omit the option",
+                 (int)map->name.size, (const char *)map->name.data);
+        return false;
+    }
+    const struct config *config = recovery->config;
+    const struct config_listener *port = &config->listeners[0];
+    const char *address = port->advertise[0] != '\0' ? port->advertise : port->listen;
+    const struct group_cell cell = {.name = bytes_of(config->cell, strlen(config->cell)),
+                                    .id = max_of(id, 1),
+                                    .endpoints = bytes_of(address, strlen(address))};
+    ret_cell->has_assumed_map = lease_group_assume(
+        recovery->state, bytes_of(group, strlen(group)), &cell, recovery->wall_ms);
+    return ret_cell->has_assumed_map ||
+           refuse(ret_error, recovery,
+                  "the data has a node named " GROUP_FILE ", which a group needs for its map; omit "
+                  "--group, keep clients away, delete the node, and run `lockctl group add "
+                  "--restored`");
 }
 
 /* -------------------------------------------------------------------- recover */
@@ -339,7 +370,7 @@ static bool load_store(struct recovery *recovery, struct store *store, struct st
                        char ret_error[BOOT_ERROR_MAX])
 {
     const enum store_rc rc = store_boot(store, boot);
-    if (rc != STORE_OK && !recovery->salvage) {
+    if (rc != STORE_OK && !recovery->options.salvage) {
         return fail_reading(recovery, rc, store_error(store), ret_error);
     }
     if ((boot->lacks & STORE_BOOT_IDENTITY) == 0 &&
@@ -347,11 +378,11 @@ static bool load_store(struct recovery *recovery, struct store *store, struct st
         return false;
     }
     /* All that a young cell has written may have been in the lost WAL. */
-    const bool may_be_empty = recovery->salvage || store_loss(store) == STORE_LOSS_END;
+    const bool may_be_empty = recovery->options.salvage || store_loss(store) == STORE_LOSS_END;
     if (boot->hard.stateless || (boot->hard.cell == 0 && !may_be_empty)) {
         return refuse_stateless(recovery, ret_error);
     }
-    if (recovery->salvage) {
+    if (recovery->options.salvage) {
         lease_free(recovery->state);
         recovery->state = boot_salvage(store, boot, recovery->losses, &recovery->wall_ms);
     } else if (!load_intact(recovery, store, boot, ret_error)) {
@@ -397,8 +428,9 @@ static bool recover(struct recovery *recovery, struct store *store, uint64_t wri
     if (good && lease_position(recovery->state).slot == 0) {
         lease_slot_done(recovery->state, 1, /* commands= */ 0); /* Slot 0 has no rows. */
     }
+    ret_cell->is_empty = good && lease_counts(recovery->state).nodes == 1;
+    good = good && apply_group(recovery, boot->hard.cell, ret_cell, ret_error);
     if (good) {
-        ret_cell->is_empty = lease_counts(recovery->state).nodes == 1;
         const struct paxos_hard *hard = &boot->hard;
         const uint64_t seen =
             hard->promised.round > hard->round_max ? hard->promised.round : hard->round_max;
@@ -411,7 +443,7 @@ static bool recover(struct recovery *recovery, struct store *store, uint64_t wri
     return good;
 }
 
-bool boot_recover(const struct config *config, uint64_t wall_ms, bool salvage, bool revoke,
+bool boot_recover(const struct config *config, uint64_t wall_ms, struct boot_options options,
                   FILE *losses, struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX])
 {
     if (!boot_check_not_rescued(config, ret_error)) {
@@ -428,8 +460,7 @@ bool boot_recover(const struct config *config, uint64_t wall_ms, bool salvage, b
     const struct lease_limits limits = LEASE_LIMITS_DEFAULT;
     struct recovery recovery = {.config = config,
                                 .state = lease_new(&boot_allocator, &limits),
-                                .salvage = salvage,
-                                .revoke = revoke,
+                                .options = options,
                                 .losses = losses};
     const bool good = recover(&recovery, store, written_ms, wall_ms, ret_cell, ret_error);
     lease_free(recovery.state);
@@ -470,15 +501,16 @@ static bool load_backup(struct recovery *recovery, const char *file,
     }
     recovery->wall_ms = backup.made_ms;
     ret_cell->slot_known = backup.slot;
-    return true;
+    return apply_group(recovery, strtoull(backup.cell_id, NULL, 16), ret_cell, ret_error);
 }
 
-bool boot_restore(const struct config *config, const char *file, uint64_t wall_ms, bool revoke,
-                  struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX])
+bool boot_restore(const struct config *config, const char *file, uint64_t wall_ms,
+                  struct boot_options options, struct boot_new_cell *ret_cell,
+                  char ret_error[BOOT_ERROR_MAX])
 {
     const struct lease_limits limits = LEASE_LIMITS_DEFAULT;
     struct recovery recovery = {
-        .config = config, .state = lease_new(&boot_allocator, &limits), .revoke = revoke};
+        .config = config, .state = lease_new(&boot_allocator, &limits), .options = options};
     bool good = load_backup(&recovery, file, ret_cell, ret_error) &&
                 check_clock(&recovery, wall_ms, ret_error);
     /* Not earlier, because the backup may be readable only by the superuser. */

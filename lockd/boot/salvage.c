@@ -53,8 +53,7 @@ static void print_loss(void *context, enum lease_loss loss, struct bytes path)
              NULL},
         [LEASE_LOST_MOVES] = {"Lost: any directory that was moving to or from this cell", NULL},
         [LEASE_LOST_MAP] =
-            {"Lost: the map of the group.  This cell would serve every name: keep "
-             "clients away until `lockctl group add --restored ENDPOINTS`",
+            {"Lost: the map of the group.  Without --group, this cell would serve every name",
              NULL},
         [LEASE_LOST_ZXID] = {"Lost: the last zxid; zxids continue above all that were used", NULL},
         [LEASE_LOST_ZNODE] = {"Lost: the znode ", ""},

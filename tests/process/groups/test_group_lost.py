@@ -16,7 +16,7 @@ from harness.protection import ADMIN, HOST, certificate, replica_files
 from harness.tap import Threads, case, main, wait_for
 from harness.user import give_away
 
-CONFLICT, NO_NODE, UNKNOWN, DENIED = 65, 66, 73, 77
+USAGE, CONFLICT, NO_NODE, UNKNOWN, DENIED = 64, 65, 66, 73, 77
 
 
 def fill(group: Group) -> None:
@@ -124,6 +124,40 @@ def add_after_giving_up(group: Group, successor: Cell, discards: bool) -> None:
     assert group.ctl("get", name) == ("again" if discards else name)
 
 
+def restore_from_before_joining(group: Group) -> None:
+    """West's backup has a name that is now in east, and nothing that mentions the group."""
+    west, replica = group["west"], group["west"].replicas[0]
+    backup, later = west.folder / "backup", west.folder / "later"
+    group.start()
+    ok(west.lockctl("put", "/ls/local/left", "old", "/ls/local/stayed", "old"))
+    ok(replica.lockctl("backup", backup))
+    group.form()
+    for name, cell in (("left", "east"), ("stayed", "west")):
+        group.ctl("group", "pin", name, cell)
+    group.ctl("put", "left", "new")
+    ok(replica.lockctl("backup", later))
+    group.kill("west")
+    replica.wipe()
+    give_away(BUILD, backup)
+    give_away(BUILD, later)
+    fails(1, replica.lockd("restore", later, "--group", "typo"), "from the group prod")
+    fails(USAGE, replica.lockd("restore", backup, "--group", "a b"), "--group needs the name")
+    assert "lockd recover --force --group NAME" in ok(replica.lockd("restore", backup))
+    replica.wipe()
+    assert "Single:" not in ok(replica.lockd("restore", backup, "--group", "typo"))
+    ok(replica.lockd("recover", "--force", "--group", "prod"))
+    replica.start()
+    wait_for_level(west)
+    with replica.connect() as connection:
+        assert refusal(connection, "node.get", name="/ls/local/left").name == "paused"
+    fails(CONFLICT, west.admin("group", "add", west.endpoints), "only restored cells answer")
+
+
+def add_from_before_joining(group: Group) -> None:
+    group.ctl("group", "add", group["west"].endpoints, "--discard-duplicates", timeout=90)
+    assert [ok(group["west"].lockctl("get", name)) for name in ("left", "stayed")] == ["new", "old"]
+
+
 def link_by_credentials(group: Group) -> None:
     for cell in group.cells.values():
         group.ctl("credential", "create", "--file", cell.folder / "credential",
@@ -179,6 +213,9 @@ def _() -> None:
             recovered = stack.enter_context(Cell(1, "west"))
             restore_elsewhere(recreated, recovered)
             threads.start(add_after_giving_up, recreated, recovered, discards)
+        joined = stack.enter_context(Group("east", "west"))
+        restore_from_before_joining(joined)
+        threads.start(add_from_before_joining, joined)
 
         by_credential = stack.enter_context(Group("east", "west"))
         unnamed = stack.enter_context(Group("east", "west", identities={"lockd://west/*": ""}))

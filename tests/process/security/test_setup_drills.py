@@ -93,6 +93,7 @@ def _():
         fails(OTHER, second.try_install(), "has had a store (its cell has formed)")
         fails(OTHER, second.try_install(options="--restore copy"), "is still serving")
         fails(64, second.try_install(options="--revoke-credentials"), "needs --restore")
+        fails(64, second.try_install(options="--group prod"), "needs --restore")
         ok(site.shell(f"cp -r a/{second.name} old"))
         change_members(site, f"--remove {second.host} --add {second.host}")
         for machine in (first, second, third):

@@ -644,6 +644,7 @@ static void form_group(struct group *g)
     }
     pause_faults(g, true);
     for (uint64_t i = 0, count = draw_between(g, 2, SITES); i < count; i++) {
+        restore_back_up(&g->cells[i], &g->disasters->backups[1].of[i]); /* It has no map. */
         movers_run_goal(g, i == 0 ? MOVER_CREATE : MOVER_ADD, &g->cells[i]);
     }
     back_up(g, &g->disasters->backups[0]);

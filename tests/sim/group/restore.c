@@ -37,6 +37,7 @@ void restore_back_up(const struct cell *c, struct disk *ret_backup)
 {
     disk_copy_free(ret_backup);
     store_state(c->state, ret_backup);
+    ret_backup->hard.cell = c->id;
 }
 
 void restore_slot_done(struct cell *c)
@@ -82,6 +83,13 @@ void restore_from(struct cell *c, const struct disk *backup, uint64_t group_back
         (max_of(lease_position(c->state).epoch, lease_position(l).epoch) >> 16) + 1;
     if (group_backup != 0) {
         lease_group_detach(l, group_backup, w->now_us / WORLD_MS);
+    }
+    const struct group_cell lost = {.name = bytes_of_string(c->name),
+                                    .id = backup->hard.cell,
+                                    .endpoints = bytes_of_string(c->endpoints)};
+    if (lease_group_map(l) == NULL && /* The operator passes --group. */
+        !lease_group_assume(l, bytes_of_string(GROUP_NAME), &lost, w->now_us / WORLD_MS)) {
+        world_fail(&c->world, "liveness", "a backup from before the group can't be restored");
     }
     lease_convert_to_new_cell(l, group_line(w->now_us / WORLD_MS), round << 16 | UINT16_MAX,
                               CLOSED_MS);
