@@ -88,6 +88,7 @@ struct group {
     /* The id of the last unlisted member of a group that has answered at an endpoint that the
      * program gave; 0 if none has. */
     uint64_t given_cell_id;
+    uint64_t restored_cell_id; /* The restored cell at which the client began; 0: none. */
     bool has_met_member; /* A cell has answered under an id that the client's map listed. */
 
     struct hint hints[GROUP_HINTS];

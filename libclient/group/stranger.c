@@ -35,7 +35,12 @@ static bool is_listed(const struct engine *e)
 bool stranger_is_unrelated(const struct engine *source, const struct group_map *map)
 {
     const struct group_map *own = group_map_of(source);
+    const struct group *g = source->group;
     if (own == NULL || is_listed(source)) {
+        return false;
+    }
+    /* The client has had only the backup's map, from a restored cell that is now readmitted. */
+    if (!g->has_met_member && group_cell_by_id(map, g->restored_cell_id) != NULL) {
         return false;
     }
     for (uint32_t i = 0; i < map->cells_count; i++) {
@@ -234,6 +239,9 @@ enum stranger_step stranger_note_status(struct engine *e, uint64_t now_ms,
 {
     struct group *g = e->group;
     struct inspection *inspection = &e->in_group.inspection;
+    if (status->group_restored && g->copy == NULL) {
+        g->restored_cell_id = e->in_group.cell_id;
+    }
     if (g->copy == NULL || is_listed(e)) {
         g->roll_call.is_answered = true;
         g->has_met_member = g->has_met_member || g->copy != NULL;

@@ -219,6 +219,27 @@ static void test_restored_cell_gets_no_request(void **state)
     assert_quiet(g);
 }
 
+/* The map of the backup has only the id of the lost cell. */
+static void test_client_of_a_restored_cell_follows_it_into_its_group(void **state)
+{
+    struct cells *g = *state = cells_new(/* only_given= */ false);
+    struct cell *east = &g->of[EAST];
+    east->edit_status = restored;
+    east->other_map = "group prod\nepoch 1\ncell east 00000000000000d0 1 east:7400\n";
+    east->other_epoch = 1;
+    struct lockd_session *s = session_in(g, /* cache= */ false);
+    pass(g, 1000);
+    assert_int_equal(group_map_of(g->entry_engine)->epoch, 1);
+
+    east->edit_status = NULL;
+    east->other_map = NULL;
+    publish_map(g, "east");
+    cut(g, EAST, /* down= */ false);
+    pass(g, 2 * RETURN_MS);
+    assert_int_equal(group_map_of(g->entry_engine)->cells_count, CELLS);
+    assert_int_equal(engine_session_state(s), LOCKD_SAFE);
+}
+
 #define TEST_OF_MAP(f) cmocka_unit_test_setup_teardown(f, setup, teardown_cells)
 
 int main(void)
@@ -234,6 +255,8 @@ int main(void)
         TEST_OF_MAP(test_lower_epoch_counts_only_at_given_endpoints),
         TEST_OF_MAP(test_older_map_of_its_own_group_is_refused),
         TEST_OF_MAP(test_newer_map_of_its_own_group_needs_no_wait),
+        cmocka_unit_test_teardown(test_client_of_a_restored_cell_follows_it_into_its_group,
+                                  teardown_cells),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
