@@ -19,11 +19,13 @@ static bool root_is_lost(struct mover *m)
     return m->in_force.map.cells_count > 0 && mover_peer(m, m->in_force.map.cells[0].id)->lost;
 }
 
-/* Returns the cell that the operator has chosen, or NULL. */
+/* Returns the cell that the operator has chosen, or NULL.  It may be leaving the group. */
 static const struct peer *chosen_source(struct mover *m)
 {
     const struct group_cell *cell = group_cell_by_name(&m->change.target.map, m->goal.acls_from);
-    return cell != NULL && root_is_lost(m) ? mover_peer(m, cell->id) : NULL;
+    cell = cell != NULL ? cell : group_cell_by_name(&m->in_force.map, m->goal.acls_from);
+    const struct peer *peer = cell != NULL && root_is_lost(m) ? mover_peer(m, cell->id) : NULL;
+    return peer != NULL && peer->cell.presence == MOVER_PRESENT ? peer : NULL;
 }
 
 /* Returns the cell whose ACLs are authoritative: by default, the first cell in the current map that
@@ -88,7 +90,7 @@ bool mover_refuse_unclear_acls(struct mover *m)
         return false;
     }
     if (m->goal.acls_from.size > 0) {
-        mover_end(m, MOVER_REFUSED, "--acls-from needs a cell that stays in the group, not %.*s",
+        mover_end(m, MOVER_REFUSED, "--acls-from needs a surviving or restored member, not %.*s",
                   SHOWN(m->goal.acls_from));
         return true;
     }
@@ -103,12 +105,36 @@ bool mover_refuse_unclear_acls(struct mover *m)
     return other != NULL;
 }
 
+/* Returns the restored cell whose backup has the newest map.  `first` wins a tie. */
+static const struct peer *latest_backup(const struct mover *m, const struct peer *first)
+{
+    for (uint32_t i = 0; i < m->change.count; i++) {
+        const struct peer *peer = m->change.peers[i];
+        if (peer->cell.report.membership == GROUP_RESTORED &&
+            peer->cell.report.epoch > first->cell.report.epoch) {
+            first = peer;
+        }
+    }
+    return first;
+}
+
 void mover_note_replaced_acls(struct mover *m)
 {
     const struct peer *source = source_of_acls(m);
+    if (!root_is_lost(m) || m->goal.acls_from.size > 0 || source == NULL) {
+        return;
+    }
     const struct peer *root = mover_peer(m, m->change.target.map.cells[0].id);
-    if (root_is_lost(m) && m->goal.acls_from.size == 0 && source != NULL &&
-        source->cell.report.acls_digest != root->cell.report.acls_digest) {
+    const struct peer *other = source == root ? latest_backup(m, root) : root;
+    if (source->cell.report.acls_digest == other->cell.report.acls_digest) {
+        return;
+    }
+    if (source == root) {
+        mover_note(m,
+                   "the group will keep the access lists of %.*s, although the backup of %.*s is "
+                   "later; to keep those instead, interrupt this command, and add --acls-from %.*s",
+                   SHOWN(root->cell.name), SHOWN(other->cell.name), SHOWN(other->cell.name));
+    } else if (mover_map_lists(root, source->cell.id)) { /* Else the survivor is the younger. */
         mover_note(m,
                    "the group will keep the access lists of %.*s, not the backup's; if %.*s was "
                    "down or cut off when the backup was made, interrupt this command, and add "

@@ -41,12 +41,8 @@ bool mover_readmits(const struct mover *m)
 static bool has_lost_its_place(const struct mover *m, const struct peer *peer)
 {
     const struct group_cell *member = group_cell_by_name(&m->in_force.map, peer->cell.name);
-    for (uint32_t i = 0; member != NULL && i < peer->map_ids_count; i++) {
-        if (peer->map_ids[i] == member->id) {
-            return false;
-        }
-    }
-    return peer->cell.report.membership == GROUP_RESTORED && !peer->member;
+    return peer->cell.report.membership == GROUP_RESTORED && !peer->member &&
+           (member == NULL || !mover_map_lists(peer, member->id));
 }
 
 static uint64_t distance(uint64_t a, uint64_t b)

@@ -334,6 +334,9 @@ void mover_survey_also(struct mover *m, const struct group_cell *cell);
 /* Returns the element of `m->peers` for the cell with this id, or NULL if there is none. */
 struct peer *mover_peer(struct mover *m, uint64_t id);
 
+/* Returns true if the cell's own map lists this id. */
+bool mover_map_lists(const struct peer *peer, uint64_t id);
+
 /* Like mover_peer(), but also returns NULL if the cell hasn't answered, or if it was restored from
  * a backup and hasn't been readmitted to the group yet. */
 struct peer *mover_live_peer(struct mover *m, uint64_t id);
@@ -413,7 +416,7 @@ bool mover_align_acls(struct mover *m, const struct peer *peer);
  * cell's ACLs to keep. */
 bool mover_refuse_unclear_acls(struct mover *m);
 
-/* Tells the operator if a restored root cell is about to get a survivor's different ACLs. */
+/* Tells the operator if the ACLs of a backup may be newer than those that the group keeps. */
 void mover_note_replaced_acls(struct mover *m);
 
 /* ---------------------------------------------------------- the other files */

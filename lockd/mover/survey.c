@@ -314,6 +314,15 @@ struct peer *mover_peer(struct mover *m, uint64_t id)
     return i < m->peers_count ? &m->peers[i] : NULL;
 }
 
+bool mover_map_lists(const struct peer *peer, uint64_t id)
+{
+    uint32_t i = 0;
+    while (i < peer->map_ids_count && peer->map_ids[i] != id) {
+        i++;
+    }
+    return i < peer->map_ids_count;
+}
+
 struct peer *mover_live_peer(struct mover *m, uint64_t id)
 {
     struct peer *peer = mover_peer(m, id);

@@ -469,6 +469,20 @@ static bool check_survivor(struct mover *m, const struct group_map *map)
                      "none, add --no-survivor");
 }
 
+/* A backup that predates the group is restored with a map of epoch 1, in which its own cell is the
+ * root.  The cell that happened to be asked first must not impose its ACLs on the others. */
+static bool check_root_is_known(struct mover *m)
+{
+    uint32_t restored = 0;
+    for (const struct peer *p = m->peers; p < m->peers + m->peers_count; p++) {
+        restored += is_restored(&p->cell, MOVER_PRESENT) ? 1 : 0;
+    }
+    return !m->goal.no_survivor || m->in_force.map.epoch != 1 || restored < 2 ||
+           REFUSE(m, "the root cell is unknown, because no backup has the group's map; first add "
+                     "the root cell alone, through its own endpoints and with --no-survivor, and "
+                     "then add each other cell through it");
+}
+
 /* ----------------------------------------------------- computing the target */
 
 bool mover_make_target(struct mover *m)
@@ -485,7 +499,7 @@ bool mover_make_target(struct mover *m)
     }
     const bool abandons_own =
         m->remembered.abandoned != 0 && m->remembered.abandoned == m->goal_cell.id;
-    if ((!abandons_own && !apply_goal(m, map)) ||
+    if (!check_root_is_known(m) || (!abandons_own && !apply_goal(m, map)) ||
         ((m->goal.kind == MOVER_ADD || m->goal.lost) && !apply_failures(m, map))) {
         return false;
     }

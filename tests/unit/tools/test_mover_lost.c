@@ -2,6 +2,7 @@
  *
  * A change that gives up cells waits for their leases, and exceeds their counters and epochs.
  */
+#include "lease/group/backup.h"
 #include "tests/unit/tools/mover_stories.h"
 
 enum { BRIEF_MS = 600 };
@@ -205,7 +206,7 @@ static void test_the_operator_chooses_among_different_acls(void **state)
     struct mover_goal goal = giving_up(&w, A, B);
     expect(&w, goal, MOVER_REFUSED, "the ACLs of b and c differ");
     goal.acls_from = text("a");
-    expect(&w, goal, MOVER_REFUSED, "stays in the group, not a");
+    expect(&w, goal, MOVER_REFUSED, "surviving or restored member, not a");
     assert_int_equal(w.steps[GROUP_MARK] + w.copies, 0);
     goal.acls_from = text("c");
     expect(&w, goal, MOVER_DONE, "copying the ACLs of c to b");
@@ -225,6 +226,85 @@ static void test_a_backup_may_have_newer_acls_than_a_cell_that_was_down(void **s
     assert_non_null(strstr(w.notes, "add --acls-from a"));
     goal.acls_from = text("a");
     expect(&w, goal, MOVER_DONE, "copying the ACLs of a to b");
+    world_end(&w);
+}
+
+/* The removal of b has reached only c. */
+static void test_the_acls_may_come_from_a_cell_that_is_leaving(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 3, /* names= */ 0);
+    struct mover_goal goal = adding(&w, B);
+    goal.has_weight = true;
+    succeed(&w, goal);
+    die_after(&w, removing(&w, B), GROUP_SEAL, 3);
+    assert_true(lease_group_is_leaving(w.cells[B].l));
+    must(w.cells[B].l, create("acl", LEASE_DIRECTORY, ""));
+    goal = giving_up(&w, A, C);
+    goal.acls_from = text("b");
+    expect(&w, goal, MOVER_DONE, "copying the ACLs of b to c");
+    world_end(&w);
+}
+
+/* Restores a backup from before the cell's joining, as `lockd restore --group` does. */
+static void restore_as_member(struct world *w, unsigned index, struct lease_state *backup)
+{
+    const struct bytes name = text(cell_names[index]);
+    const struct group_cell lost = {.name = name, .id = w->cells[index].id, .endpoints = name};
+    assert_true(lease_group_assume(backup, text("prod"), &lost, /* wall_ms= */ 1));
+    restore(w, index, backup);
+    open_locks(&w->cells[index]);
+}
+
+static void test_nobody_is_advised_to_keep_acls_from_before_the_group(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 0, NAMES);
+    struct lease_state *backup = back_up(&w, A);
+    succeed(&w, goal_of(&w, MOVER_CREATE, "prod", A));
+    succeed(&w, adding(&w, B));
+    must(w.cells[B].l, create("acl", LEASE_DIRECTORY, ""));
+    restore_as_member(&w, A, backup);
+    expect(&w, through(B, adding(&w, A)), MOVER_DONE, "copying the ACLs of b to a");
+    assert_null(strstr(w.notes, "--acls-from"));
+    world_end(&w);
+}
+
+static void test_the_root_is_not_guessed_if_no_backup_has_the_map(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 0, NAMES);
+    must(w.cells[B].l, put("own", ""));
+    restore_as_member(&w, A, back_up(&w, A));
+    restore_as_member(&w, B, back_up(&w, B));
+    struct mover_goal goal = through(B, adding(&w, A));
+    goal.no_survivor = true;
+    expect(&w, goal, MOVER_REFUSED, "the root cell is unknown");
+    succeed(&w, through(A, goal));
+    succeed(&w, adding(&w, B));
+    assert_int_equal(assert_quiet(&w, A, 2)->cells[0].id, w.cells[A].id);
+    world_end(&w);
+}
+
+static void test_a_later_backup_than_the_roots_is_pointed_out(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 1, NAMES);
+    struct lease_state *backup = back_up(&w, A);
+    succeed(&w, adding(&w, B));
+    must(w.cells[B].l, create("acl", LEASE_DIRECTORY, ""));
+    restore(&w, A, backup);
+    restore(&w, B, back_up(&w, B));
+    open_locks(&w.cells[A]);
+    open_locks(&w.cells[B]);
+    struct mover_goal goal = through(B, adding(&w, A));
+    goal.no_survivor = true;
+    assert_int_equal(run_for(&w, goal, 40), KILLED);
+    assert_non_null(strstr(w.notes, "add --acls-from b"));
     world_end(&w);
 }
 
@@ -353,6 +433,10 @@ int main(void)
         cmocka_unit_test(test_a_waiting_cell_is_a_survivor_only_if_it_is_named),
         cmocka_unit_test(test_the_operator_chooses_among_different_acls),
         cmocka_unit_test(test_a_backup_may_have_newer_acls_than_a_cell_that_was_down),
+        cmocka_unit_test(test_the_acls_may_come_from_a_cell_that_is_leaving),
+        cmocka_unit_test(test_nobody_is_advised_to_keep_acls_from_before_the_group),
+        cmocka_unit_test(test_the_root_is_not_guessed_if_no_backup_has_the_map),
+        cmocka_unit_test(test_a_later_backup_than_the_roots_is_pointed_out),
         cmocka_unit_test(test_holders_in_a_deleted_copy_lose_their_sessions),
         cmocka_unit_test(test_a_second_recovery_does_not_keep_a_barred_cell),
         cmocka_unit_test(test_a_leaving_cell_is_no_survivor),
