@@ -5,6 +5,7 @@
 #ifndef LOCKD_BOOT_BOOT_H
 #define LOCKD_BOOT_BOOT_H
 
+#include "lease/api/group_map.h"
 #include "lockd/config/config.h"
 #include "lockd/core/service.h"
 #include "lockd/store/store.h"
@@ -79,6 +80,7 @@ struct boot_new_cell {
     bool has_first_lists;    /* So it got those of the configured first administrator. */
     bool is_open;            /* It has no access lists. */
     bool has_assumed_map;    /* Only the operator has said that it was in a group. */
+    char group[GROUP_NAME_MAX + 1]; /* "": it was in none. */
     struct boot_credentials credentials;
 };
 

@@ -159,7 +159,11 @@ static void print_new_cell(const struct config *config, const char *file,
                "that backup, then: lockctl --endpoints THIS-CELL group add THIS-CELL "
                "OTHER-CELL...\n\n",
                (unsigned long long)new_cell->group_backup);
-    } else if (new_cell->credentials.root_cell[0] == '\0') {
+    } else if (new_cell->group[0] != '\0') {
+        printf("Group: the cell serves no name until the group %s readmits it.  Once it runs: "
+               "lockctl --endpoints SURVIVING-CELL group add THIS-CELL\n\n",
+               new_cell->group);
+    } else {
         printf("Single: the data is from no group, so the cell serves every name.  If it has "
                "joined a group since, its clients could become second holders of the group's "
                "locks.  Then keep this replica stopped, and run: lockd recover --force --group "
@@ -172,8 +176,7 @@ static void print_new_cell(const struct config *config, const char *file,
            "      For each further replica, with an empty data_dir: lockd init --join --config "
            "ITS-FILE, start it, and lockctl member add ID HOST:PORT.\n"
            "      In a cell of lockctl setup, instead --remove all other hosts, and --add new "
-           "ones.\n"
-           "      If the cell was in a group: lockctl group add ENDPOINTS\n",
+           "ones.\n",
            file);
 }
 

@@ -224,6 +224,11 @@ static uint64_t start_new_cell(struct recovery *recovery, uint64_t round, uint64
                               round << 16 | NEW_CELL_EPOCH_IDS, LEASE_SESSION_MS_MAX);
     ret_cell->first_revision = lease_position(recovery->state).revision;
     ret_cell->is_open = lease_has_no_acls(recovery->state);
+    const struct group_map *map = lease_group_map(recovery->state);
+    if (map != NULL) {
+        memcpy(ret_cell->group, map->name.data, map->name.size);
+        ret_cell->group[map->name.size] = '\0';
+    }
     boot_take_credentials(recovery->state, recovery->options.revoke, wall_ms,
                           &ret_cell->credentials);
     return round;
