@@ -49,6 +49,7 @@ enum {
 
 #define NO_CONNECTION "no connection in time"
 #define NO_ANSWER "it accepts connections but doesn't answer"
+#define WAITS_FOR_GROUP "its cell was down, and waits until its group confirms it"
 #define NOT_LEADING "its connection no longer leads to the master"
 #define NOT_FORWARDED "it is not a serving master, and has not reached one in time"
 
@@ -516,7 +517,7 @@ static void not_serving(struct engine *e, uint64_t now_ms, const struct wire_sta
     } else {
         endpoints_set_misfit(&e->endpoints, /* misfit= */ false);
         if (status->group_waiting) {
-            engine_set_trouble(e, "its cell was down, and waits until its group confirms it");
+            engine_set_trouble(e, WAITS_FOR_GROUP);
         } else {
             set_not_serving(e, status->master_address);
         }
@@ -596,6 +597,7 @@ static void on_probe_answered(struct call *c, uint64_t now_ms, const struct wire
         link_leave(e, now_ms, "it belongs to another cell");
         return;
     }
+    e->link.waits_for_group = status->group_waiting;
     const bool in_group = !engine_is_raw(e) && (e->group != NULL || status->group_epoch != 0);
     const char *why = in_group ? group_status(e, now_ms, status) : NULL;
     if (why != NULL) {
@@ -678,8 +680,9 @@ void link_refused(struct engine *e, uint64_t now_ms, struct wire_text master)
     if (e->link.state != LINK_READY) {
         return;
     }
-    engine_set_trouble(e, e->link.forwarding.via != 0 ? NOT_LEADING
-                                                      : "it is not the master any more");
+    engine_set_trouble(e, e->link.waits_for_group       ? WAITS_FOR_GROUP
+                          : e->link.forwarding.via != 0 ? NOT_LEADING
+                                                        : "it is not the master any more");
     const enum forwarding_step step = forwarding_at_deposed(e, now_ms, master);
     if (step == FORWARDING_LEAVE) {
         leave_dismissed(e, now_ms);

@@ -57,6 +57,7 @@ struct link {
     uint64_t received_ms;       /* When bytes last arrived, or when the first unanswered request
                                  * was sent. */
     bool is_accepted;           /* The other end has accepted this connection. */
+    bool waits_for_group;       /* Its last status said that the cell awaits confirmation. */
     bool was_ready;             /* This connection has been READY. */
     uint64_t dismissed_epoch;   /* Of the master whose connection was last dismissed. */
     struct forwarding forwarding;

@@ -165,6 +165,10 @@ static void explain(struct answer *answer, const char *cell, const char *why)
 {
     char reason[WHY_MAX];
     JOIN(reason, why);
+    char *advice = strrchr(reason, ';');
+    if (advice != NULL && strlen(why) >= sizeof reason) { /* Drop advice that doesn't fit. */
+        *advice = '\0';
+    }
     JOIN(answer->detail, "written, but ", cell != NULL ? "the cell " : "the other cells",
          cell != NULL ? cell : "", " may lack the change (", reason,
          "); the masters or lockctl group move repair that");
