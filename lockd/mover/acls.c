@@ -14,7 +14,7 @@ enum {
     ACL_COPIES_MAX = 3,
 };
 
-static bool root_is_lost(struct mover *m)
+bool mover_root_is_lost(struct mover *m)
 {
     return m->in_force.map.cells_count > 0 && mover_peer(m, m->in_force.map.cells[0].id)->lost;
 }
@@ -24,8 +24,9 @@ static const struct peer *chosen_source(struct mover *m)
 {
     const struct group_cell *cell = group_cell_by_name(&m->change.target.map, m->goal.acls_from);
     cell = cell != NULL ? cell : group_cell_by_name(&m->in_force.map, m->goal.acls_from);
-    const struct peer *peer = cell != NULL && root_is_lost(m) ? mover_peer(m, cell->id) : NULL;
-    return peer != NULL && peer->cell.presence == MOVER_PRESENT ? peer : NULL;
+    const struct peer *peer = cell == NULL ? NULL : mover_peer(m, cell->id);
+    return peer != NULL && peer->cell.presence == MOVER_PRESENT && mover_root_is_lost(m) ? peer
+                                                                                         : NULL;
 }
 
 /* Returns the cell whose ACLs are authoritative: by default, the first cell in the current map that
@@ -86,7 +87,7 @@ static const struct peer *survivor_unlike(const struct mover *m, const struct pe
 
 bool mover_refuse_unclear_acls(struct mover *m)
 {
-    if (!root_is_lost(m) || chosen_source(m) != NULL || m->goal.kind == MOVER_FINISH) {
+    if (!mover_root_is_lost(m) || chosen_source(m) != NULL || m->goal.kind == MOVER_FINISH) {
         return false;
     }
     if (m->goal.acls_from.size > 0) {
@@ -121,7 +122,7 @@ static const struct peer *latest_backup(const struct mover *m, const struct peer
 void mover_note_replaced_acls(struct mover *m)
 {
     const struct peer *source = source_of_acls(m);
-    if (!root_is_lost(m) || m->goal.acls_from.size > 0 || source == NULL) {
+    if (!mover_root_is_lost(m) || m->goal.acls_from.size > 0 || source == NULL) {
         return;
     }
     const struct peer *root = mover_peer(m, m->change.target.map.cells[0].id);

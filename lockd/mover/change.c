@@ -397,6 +397,7 @@ static void open_next(struct mover *m)
     }
     mover_note(m, "the map of epoch %" PRIu64 " is in force", m->change.target.map.epoch);
     m->totals.changes++;
+    m->remembered.has_used_acls_from |= mover_root_is_lost(m);
     m->remembered.kept_count = 0;
     mover_progress(m);
     mover_survey(m);

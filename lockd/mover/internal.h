@@ -212,6 +212,7 @@ struct mover {
             uint64_t cell, number;
         } marks[MOVER_PEERS_MAX];
         uint32_t marks_count;
+        bool has_used_acls_from; /* A change of this mover has replaced the lost root cell. */
         bool has_checked_copies; /* The mover has looked for duplicates in restored cells. */
         unsigned misses; /* How many searches have failed to find `goal.name`. */
         unsigned copies; /* How many times in a row the ACLs were copied to the cell `copied_to`. */
@@ -415,6 +416,9 @@ bool mover_align_acls(struct mover *m, const struct peer *peer);
 /* Ends the mover, and returns true, if the root cell is lost and the operator must choose which
  * cell's ACLs to keep. */
 bool mover_refuse_unclear_acls(struct mover *m);
+
+/* Returns true if the current map lists a root cell that the change gives up or replaces. */
+bool mover_root_is_lost(struct mover *m);
 
 /* Tells the operator if the ACLs of a backup may be newer than those that the group keeps. */
 void mover_note_replaced_acls(struct mover *m);

@@ -305,6 +305,10 @@ void mover_end(struct mover *m, enum mover_outcome outcome, const char *format, 
 
 void mover_done(struct mover *m)
 {
+    if (m->goal.acls_from.size > 0 && !m->remembered.has_used_acls_from) {
+        mover_note(m, "--acls-from had no effect: the root cell wasn't lost, or an earlier command "
+                      "has replaced it; check the access lists and credentials");
+    }
     m->outcome = MOVER_DONE;
     finish(m);
 }

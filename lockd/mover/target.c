@@ -132,8 +132,15 @@ static bool join(struct mover *m, struct group_map *map, const struct peer *peer
     const struct bytes name = m->goal_cell.name;
     const enum group_membership membership = peer->cell.report.membership;
     const struct group_cell *member = group_cell_by_name(&m->in_force.map, name);
-    if (group_cell_by_name(map, name) != NULL ||
-        (member != NULL && member->id != m->goal_cell.id)) {
+    const bool is_taken = group_cell_by_name(map, name) != NULL ||
+                          (member != NULL && member->id != m->goal_cell.id);
+    if (is_taken && membership == GROUP_MEMBER) {
+        return REFUSE(m,
+                      "the group has replaced the cell %.*s at %.*s with another one; `lockctl "
+                      "health` at the old cell says what to do with it",
+                      SHOWN(name), SHOWN(m->goal_cell.endpoints));
+    }
+    if (is_taken) {
         return REFUSE(
             m,
             "the group has another cell named %.*s; a new cell needs a different name, and one "

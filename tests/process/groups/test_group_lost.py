@@ -105,6 +105,8 @@ def come_back_replaced(group: Group, successor: Cell) -> None:
     ok(group[name].lockctl("lock", name, "--", "true"))
     assert set(group.cells) <= set(ok(group[name].lockctl("ls", "/ls/prod")).split())
     assert b"has given this cell up" in group[name].lockctl("health").stdout
+    fails(CONFLICT, group.lockctl("group", "add", group[name].endpoints, "--restored"),
+          "has replaced the cell")
 
 
 def add_after_giving_up(group: Group, successor: Cell, discards: bool) -> None:
@@ -184,6 +186,8 @@ def come_back_first(group: Group) -> None:
         wait_for("west to wait", lambda: "group.waiting" in west.log())
         with west.connect() as connection:
             assert refusal(connection, "node.stat", name="/ls/local/west").name == "unavailable"
+        done = group["west"].admin("--timeout", "1s", "backup", "--group", west.folder / "none")
+        assert b"not the master" not in done.stderr and done.returncode != 0, done
         group.root.restart_killed()
     assert group.answer(group["west"], "west") == "moved"
 

@@ -226,6 +226,8 @@ static void test_a_backup_may_have_newer_acls_than_a_cell_that_was_down(void **s
     assert_non_null(strstr(w.notes, "add --acls-from a"));
     goal.acls_from = text("a");
     expect(&w, goal, MOVER_DONE, "copying the ACLs of a to b");
+    assert_null(strstr(w.notes, "had no effect"));
+    expect(&w, goal, MOVER_DONE, "--acls-from had no effect");
     world_end(&w);
 }
 
