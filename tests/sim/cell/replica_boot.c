@@ -88,7 +88,7 @@ static struct service_config config_of(struct world *w, struct replica *r)
                   .disk_stall_ms = PLAN_DISK_STALL_MS,
                   .value_max = tight ? TIGHT_BYTES : LOOSE_BYTES,
                   .part_bytes = PART_BYTES,
-                  .check_ms = CHECK_MS,
+                  .check_ms = w->plan.no_digests ? 0 : CHECK_MS,
                   .mark_lag = MARK_LAG},
         .limits = plan_limits(&w->plan),
         .cell = "sim",

@@ -70,6 +70,9 @@ static void set_alone(struct group *g, void *context)
                                   .delay_us_max = DELAY_US,
                                   .measuring = true};
     set_cells(g, SYNC_US);
+    for (uint32_t i = 0; i < m->cells; i++) {
+        g->cells[i].world.plan.no_digests = true; /* A call might wait for that entry's sync. */
+    }
 }
 
 static void on_answer(void *context, const struct lockd_answer *answer)

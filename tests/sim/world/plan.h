@@ -126,6 +126,7 @@ struct plan {
     bool tight;                 /* Queues and values have limits small enough to be reached. */
     bool unchecked;             /* The state is too large to check its invariants often. */
     int32_t rate_ppm[PLAN_REPLICAS_MAX];
+    bool no_digests; /* Masters propose no periodic comparison of the replicas' states. */
     uint64_t clock_base_ms[PLAN_REPLICAS_MAX];
     uint64_t start_us[PLAN_REPLICAS_MAX]; /* When a founder starts for the first time. */
 
