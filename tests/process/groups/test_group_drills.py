@@ -410,10 +410,12 @@ def _(stack: ExitStack) -> Iterator[None]:
     assert len(holders.tokens()) == 1
     from_drill: list[object] = [*in_west.tokens()[1:]]
 
-    east.replicas[0].kill()  # The stranger doesn't confirm east either.
+    stranger.pause()  # Clients would rightly change to it if the restart took five seconds.
+    east.replicas[0].kill()
     start(east)
     wait_for_log(east.replicas[0], "group.waiting")
-    wait_for_health(east, DOWN, WAITING, "a different cell")
+    stranger.resume()
+    wait_for_health(east, DOWN, WAITING, "a different cell")  # It doesn't confirm east either.
 
     copy.kill()
     live.restart_killed()
