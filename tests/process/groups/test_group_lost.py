@@ -19,6 +19,16 @@ from harness.user import give_away
 USAGE, CONFLICT, NO_NODE, UNKNOWN, DENIED = 64, 65, 66, 73, 77
 
 
+def health(cell: Cell, *options: str) -> subprocess.CompletedProcess[bytes]:
+    """lockctl waits only a second for each replica, which a busy machine may exceed."""
+
+    def verdict() -> subprocess.CompletedProcess[bytes] | None:
+        done = cell.lockctl("health", *options)
+        return None if b" in time" in done.stdout else done
+
+    return wait_for("answers to health", verdict, every=0.5)
+
+
 def fill(group: Group) -> None:
     """Gives each cell a file of its own name, and a backup."""
     group.form()
@@ -33,7 +43,7 @@ def fill(group: Group) -> None:
 def restore(group: Group, name: str, survivor: str) -> None:
     ok(group[survivor].admin("put", "acl/users", "tester\nlate\nlist admins"))
     group.restore(name, group[name].folder / "backup")
-    assert b"no name is served" in group[name].lockctl("health").stdout
+    assert b"no name is served" in health(group[name]).stdout
     if group[name] is group.root:  # Its outdated list must not reach the survivor.
         fails(UNKNOWN, group.root.admin("put", "acl/users", "tester\nlist admins"),
               "only in a cell")
@@ -67,8 +77,8 @@ def come_back(group: Group, name: str, survivor: str) -> None:
     group.restart_killed()
     assert group.answer(cell, name) == "moved"
     assert ok(cell.lockctl("get", name)) == "again"
-    assert b"has given this cell up" in cell.lockctl("health").stdout
-    done = cell.lockctl("health", "--group")
+    assert b"has given this cell up" in health(cell).stdout
+    done = health(cell, "--group")
     assert done.returncode == 1 and f"the former {name} is given up".encode() in done.stdout, done
     assert "group.given_up" in cell.master().log()
     assert b"was removed as lost" in group[survivor].admin("group", "add", cell.endpoints).stderr
@@ -104,7 +114,7 @@ def come_back_replaced(group: Group, successor: Cell) -> None:
     assert ok(group[name].lockctl("get", name)) == "again"
     ok(group[name].lockctl("lock", name, "--", "true"))
     assert set(group.cells) <= set(ok(group[name].lockctl("ls", "/ls/prod")).split())
-    assert b"has given this cell up" in group[name].lockctl("health").stdout
+    assert b"has given this cell up" in health(group[name]).stdout
     fails(CONFLICT, group.lockctl("group", "add", group[name].endpoints, "--restored"),
           "has replaced the cell")
 
@@ -197,8 +207,9 @@ def _() -> None:
     certificate("late")  # One thread at a time can make certificates.
     with contextlib.ExitStack() as stack:
         threads, given_up = Threads(), []
+        brief = stack.enter_context(contextlib.ExitStack())  # What ends with its thread.
         for names in (("east", "west"), ("west", "east")):
-            restored, lost = (stack.enter_context(Group("east", "west")) for _ in range(2))
+            restored, lost = (ends.enter_context(Group("east", "west")) for ends in (brief, stack))
             for group in (restored, lost):
                 fill(group)
             restore(restored, *names)  # A daemon would end with the thread that starts it.
@@ -212,12 +223,12 @@ def _() -> None:
         restore_elsewhere(replaced, successor)
         threads.start(replace, replaced, successor)
         for discards in (False, True):
-            recreated = stack.enter_context(Group("east", "west"))
+            recreated = brief.enter_context(Group("east", "west"))
             fill(recreated)
-            recovered = stack.enter_context(Cell(1, "west"))
+            recovered = brief.enter_context(Cell(1, "west"))
             restore_elsewhere(recreated, recovered)
             threads.start(add_after_giving_up, recreated, recovered, discards)
-        joined = stack.enter_context(Group("east", "west"))
+        joined = brief.enter_context(Group("east", "west"))
         restore_from_before_joining(joined)
         threads.start(add_from_before_joining, joined)
 
@@ -232,6 +243,7 @@ def _() -> None:
                 link_by_credentials(group)
             threads.start(give_up, group, "west", "east")
         threads.join(120)
+        brief.close()
         for group in (by_credential, unnamed, larger):
             come_back_first(group)
         come_back_replaced(replaced, successor)
@@ -248,7 +260,7 @@ def _() -> None:
             master = group[name].master()
             wait_for(f"{name} to miss north", lambda m=master: "map_check.failed cell=north"
                      in m.log(), 20)
-            assert group[name].lockctl("health").returncode == 0
+            assert health(group[name]).returncode == 0
         group.restart_killed()
         wait_for("east to read north's map again",
                  lambda: "map_check.works cell=north" in group["east"].master().log(), 20)
