@@ -59,8 +59,7 @@ struct boot_credentials {
         uint64_t id;
         char principal[LEASE_PRINCIPAL_MAX + 1]; /* Printable ASCII. */
     } first[BOOT_CREDENTIALS_SHOWN];
-    bool are_revoked;               /* The new cell has none of them. */
-    char root_cell[STORE_CELL_MAX]; /* Of the cell's group; "": it is in none. */
+    bool are_revoked; /* The new cell has none of them. */
 };
 
 /* A new cell, and what it has taken over from a lost one. */
@@ -79,7 +78,6 @@ struct boot_new_cell {
     bool is_empty;           /* No state was left. */
     bool has_first_lists;    /* So it got those of the configured first administrator. */
     bool is_open;            /* It has no access lists. */
-    bool has_assumed_map;    /* Only the operator has said that it was in a group. */
     char group[GROUP_NAME_MAX + 1]; /* "": it was in none. */
     struct boot_credentials credentials;
 };

@@ -110,12 +110,10 @@ static void print_credentials(const char *file, const struct boot_new_cell *new_
                "recover --force --revoke-credentials --config %s\n",
                file);
     }
-    if (all->root_cell[0] != '\0') {
+    if (new_cell->group[0] != '\0') {
         printf("      This holds only until `lockctl group add` readmits the cell.  It then gets "
                "the credentials of a surviving cell, with their revocations, or if none survives, "
-               "those of the root cell%s%s.\n",
-               new_cell->has_assumed_map ? "" : ", ",
-               new_cell->has_assumed_map ? "" : all->root_cell);
+               "those of the root cell.\n");
     }
     printf("\n");
 }

@@ -290,7 +290,7 @@ static bool check_clock(const struct recovery *recovery, uint64_t wall_ms,
 /* Keeps the cell from serving names that its group may have given to other cells.  `id` is the lost
  * cell's, or 0 if that is unknown. */
 static bool apply_group(const struct recovery *recovery, uint64_t id,
-                        struct boot_new_cell *ret_cell, char ret_error[BOOT_ERROR_MAX])
+                        char ret_error[BOOT_ERROR_MAX])
 {
     const char *group = recovery->options.group;
     const struct group_map *map = lease_group_map(recovery->state);
@@ -309,9 +309,8 @@ static bool apply_group(const struct recovery *recovery, uint64_t id,
     const struct group_cell cell = {.name = bytes_of(config->cell, strlen(config->cell)),
                                     .id = max_of(id, 1),
                                     .endpoints = bytes_of(address, strlen(address))};
-    ret_cell->has_assumed_map = lease_group_assume(
-        recovery->state, bytes_of(group, strlen(group)), &cell, recovery->wall_ms);
-    return ret_cell->has_assumed_map ||
+    return lease_group_assume(recovery->state, bytes_of(group, strlen(group)), &cell,
+                              recovery->wall_ms) ||
            refuse(ret_error, recovery,
                   "the data has a node named " GROUP_FILE ", which a group needs for its map; omit "
                   "--group, keep clients away, delete the node, and run `lockctl group add "
@@ -434,7 +433,7 @@ static bool recover(struct recovery *recovery, struct store *store, uint64_t wri
         lease_slot_done(recovery->state, 1, /* commands= */ 0); /* Slot 0 has no rows. */
     }
     ret_cell->is_empty = good && lease_counts(recovery->state).nodes == 1;
-    good = good && apply_group(recovery, boot->hard.cell, ret_cell, ret_error);
+    good = good && apply_group(recovery, boot->hard.cell, ret_error);
     if (good) {
         const struct paxos_hard *hard = &boot->hard;
         const uint64_t seen =
@@ -506,7 +505,7 @@ static bool load_backup(struct recovery *recovery, const char *file,
     }
     recovery->wall_ms = backup.made_ms;
     ret_cell->slot_known = backup.slot;
-    return apply_group(recovery, strtoull(backup.cell_id, NULL, 16), ret_cell, ret_error);
+    return apply_group(recovery, strtoull(backup.cell_id, NULL, 16), ret_error);
 }
 
 bool boot_restore(const struct config *config, const char *file, uint64_t wall_ms,

@@ -73,12 +73,7 @@ void boot_take_credentials(struct lease_state *l, bool revoke, uint64_t wall_ms,
                            struct boot_credentials *ret_credentials)
 {
     struct boot_credentials *all = ret_credentials;
-    const struct group_map *map = lease_group_map(l);
     *all = (struct boot_credentials){.are_revoked = revoke};
-    if (map != NULL) {
-        snprintf(all->root_cell, sizeof all->root_cell, "%.*s", (int)map->cells[0].name.size,
-                 (const char *)map->cells[0].name.data);
-    }
     for (struct walk w = {.name_size = 0}; walk_next(l, &w);) {
         uint64_t id = 0;
         struct bytes principal;
