@@ -11,7 +11,7 @@ import time
 from harness import zookeeper as zk
 from harness.budgets import is_open
 from harness.cell import FIRM, Cell
-from harness.tap import case, main
+from harness.tap import case, main, wait_for
 from harness.znodes import connect
 
 OPTIONAL = ("wchc", "wchp", "dump", "dirs", "srst", "crst", "gtmk", "stmk" + 8 * "\0")
@@ -166,10 +166,14 @@ def _():
             client.ok(zk.set_watches(0, missing=[f"/{first + n}" for n in range(10000)]))
         threading.Thread(target=keep_alive, args=(client,), daemon=True).start()
         # All 300 listings fit into the buffers, however late the transfer is.
-        readers = [zk.Connection(cell.master().zookeeper) for _ in range(300)]
+        address = cell.master().zookeeper
+        readers = [zk.Connection(address) for _ in range(300)]
+        answered = select.poll()
         for connection in readers:
             connection.write(b"wchp")
-        readers[9].socket.recv(1, socket.MSG_PEEK)
+            answered.register(connection.socket, select.POLLIN)
+        # The master reads connections that are ready together in any order.
+        wait_for("ten listings to begin", lambda: len(answered.poll(0)) >= 10, every=0.01)
         assert cell.transfer().returncode == 0
         whole = 0
         for connection in readers:
