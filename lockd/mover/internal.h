@@ -58,6 +58,7 @@ struct peer {
     bool member;
     /* In the new map, this cell replaces a member that has the same name but a different id. */
     bool is_successor;
+    bool is_namesake; /* The cell is MOVER_FOREIGN, but its group has this group's name. */
     /* The number that the cell gave to this mover's map change, or 0 if the change hasn't begun
      * there.  Each later request of the change must include this number. */
     uint64_t seal;

@@ -193,8 +193,11 @@ static bool count_down(struct mover *m)
         return false;
     }
     const uint64_t left_ms = m->remembered.leases_end_ms - m->now_ms;
-    mover_note(m, "waiting %" PRIu64 " s until no client holds a lock of the lost cell",
-               (left_ms + 999) / 1000);
+    mover_note(m, "waiting %" PRIu64 " s until no client holds a lock of the lost cell%s",
+               (left_ms + 999) / 1000,
+               m->goal.no_survivor ? "; interrupt this if any cell serves the group, even one that "
+                                     "you have just readmitted, or both will grant its locks"
+                                   : "");
     mover_progress(m);
     m->survey_at_ms = m->now_ms + (left_ms - 1) % NOTE_MS + 1;
     watch_all(m);

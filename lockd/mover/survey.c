@@ -233,6 +233,7 @@ static void on_map(struct mover *m)
         return;
     }
     if (!is_of_this_group(m, &m->parsed)) {
+        m->asked->is_namesake = bytes_equal(m->parsed.name, mover_newest_map(m)->name);
         conclude(m, MOVER_FOREIGN);
         return;
     }

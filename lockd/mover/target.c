@@ -472,8 +472,48 @@ static bool check_survivor(struct mover *m, const struct group_map *map)
                       SHOWN(waiting->cell.name), SHOWN(waiting->cell.endpoints));
     }
     return REFUSE(m, "only restored cells answer, and their map may lack cells that joined after "
-                     "the backup; give a cell that has survived as --endpoints or, if there is "
-                     "none, add --no-survivor");
+                     "the backup; give a cell that serves the group as --endpoints, even one that "
+                     "you have just readmitted; only if none serves, name all restored cells in "
+                     "one command, with --no-survivor");
+}
+
+static bool is_given_up(const struct mover *m, struct bytes name)
+{
+    bool found = m->goal.lost && bytes_equal(name, m->goal.cell);
+    for (uint32_t i = 0; i < m->goal.lost_count; i++) {
+        found = found || bytes_equal(name, m->goal.lost_cells[i]);
+    }
+    return found;
+}
+
+/* A cell that was readmitted without survivors shares no id with the other backups, so it looks
+ * lost.  Giving it up would start the group a second time.  Returns false if the mover has refused,
+ * or first reads the map of the cell at such an address. */
+static bool check_not_restarted(struct mover *m)
+{
+    const struct group_map *map = &m->in_force.map;
+    for (const struct group_cell *c = map->cells; c < map->cells + map->cells_count; c++) {
+        const struct mover_cell *found = mover_cell(m, c->id);
+        if (!m->goal.no_survivor || found->presence != MOVER_REPLACED ||
+            found->report.membership != GROUP_MEMBER || !is_given_up(m, c->name)) {
+            continue;
+        }
+        const struct peer *other = mover_peer(m, found->report.cell);
+        if (other == NULL) {
+            mover_survey_also(m, &(struct group_cell){.name = c->name,
+                                                      .id = found->report.cell,
+                                                      .endpoints = found->endpoints});
+            return false;
+        }
+        if (other->is_namesake) {
+            return REFUSE(m,
+                          "the cell at %.*s already serves a group %.*s; if you have readmitted "
+                          "it, add the other restored cells through it: lockctl --endpoints %.*s "
+                          "group add ENDPOINTS; if it is a drill, stop it",
+                          SHOWN(found->endpoints), SHOWN(map->name), SHOWN(found->endpoints));
+        }
+    }
+    return true;
 }
 
 /* A backup that predates the group is restored with a map of epoch 1, in which its own cell is the
@@ -506,7 +546,8 @@ bool mover_make_target(struct mover *m)
     }
     const bool abandons_own =
         m->remembered.abandoned != 0 && m->remembered.abandoned == m->goal_cell.id;
-    if (!check_root_is_known(m) || (!abandons_own && !apply_goal(m, map)) ||
+    if (!check_root_is_known(m) || !check_not_restarted(m) ||
+        (!abandons_own && !apply_goal(m, map)) ||
         ((m->goal.kind == MOVER_ADD || m->goal.lost) && !apply_failures(m, map))) {
         return false;
     }

@@ -291,6 +291,60 @@ static void test_the_root_is_not_guessed_if_no_backup_has_the_map(void **state)
     world_end(&w);
 }
 
+/* The operator readmits A alone, and then doesn't count it as a survivor. */
+static void test_a_group_is_not_restarted_twice(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 0, NAMES);
+    struct lease_state *early = back_up(&w, A);
+    succeed(&w, goal_of(&w, MOVER_CREATE, "prod", A));
+    succeed(&w, adding(&w, B));
+    restore_as_member(&w, A, early);
+    restore(&w, B, back_up(&w, B));
+    open_locks(&w.cells[B]);
+    struct mover_goal goal = adding(&w, A);
+    expect(&w, goal, MOVER_REFUSED, "even one that you have just readmitted");
+    goal.no_survivor = true;
+    expect(&w, goal, MOVER_DONE, "interrupt this if any cell serves the group");
+
+    goal = through(B, adding(&w, B));
+    goal.no_survivor = true;
+    goal.lost_cells = (struct bytes[]){text(cell_names[A])};
+    goal.lost_count = 1;
+    expect(&w, goal, MOVER_REFUSED, "already serves a group prod");
+    goal = through(B, removing(&w, A));
+    goal.lost = goal.no_survivor = true;
+    expect(&w, goal, MOVER_REFUSED, "already serves a group prod");
+    goal = adding(&w, B);
+    goal.discards_duplicates = true;
+    succeed(&w, goal);
+    assert_quiet(&w, A, 2);
+    world_end(&w);
+}
+
+static void test_another_group_at_a_lost_cells_address_is_no_obstacle(void **state)
+{
+    (void)state;
+    struct world w;
+    form(&w, 0, NAMES);
+    struct lease_state *early = back_up(&w, A);
+    succeed(&w, goal_of(&w, MOVER_CREATE, "prod", A));
+    succeed(&w, adding(&w, B));
+    restore(&w, A, early);
+    restore(&w, B, back_up(&w, B));
+    open_locks(&w.cells[A]);
+    open_locks(&w.cells[B]);
+    succeed(&w, goal_of(&w, MOVER_CREATE, "test", A));
+    struct mover_goal goal = through(B, adding(&w, B));
+    goal.no_survivor = true;
+    goal.lost_cells = (struct bytes[]){text(cell_names[A])};
+    goal.lost_count = 1;
+    assert_int_equal(run_for(&w, goal, 20), KILLED); /* The fixture's checks assume one group. */
+    assert_non_null(strstr(w.notes, "until no client holds a lock"));
+    world_end(&w);
+}
+
 static void test_a_later_backup_than_the_roots_is_pointed_out(void **state)
 {
     (void)state;
@@ -438,6 +492,8 @@ int main(void)
         cmocka_unit_test(test_the_acls_may_come_from_a_cell_that_is_leaving),
         cmocka_unit_test(test_nobody_is_advised_to_keep_acls_from_before_the_group),
         cmocka_unit_test(test_the_root_is_not_guessed_if_no_backup_has_the_map),
+        cmocka_unit_test(test_a_group_is_not_restarted_twice),
+        cmocka_unit_test(test_another_group_at_a_lost_cells_address_is_no_obstacle),
         cmocka_unit_test(test_a_later_backup_than_the_roots_is_pointed_out),
         cmocka_unit_test(test_holders_in_a_deleted_copy_lose_their_sessions),
         cmocka_unit_test(test_a_second_recovery_does_not_keep_a_barred_cell),

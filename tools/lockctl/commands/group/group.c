@@ -77,8 +77,8 @@ static const struct option_row group_options[] = {
      .help = "the cell has stopped permanently, so give up its names"},
     {"no-survivor", SETS_FLAG(struct group_command, goal.no_survivor),
      .verbs = {"add", "remove"},
-     .help = "all cells of the group are restored or lost, including those that joined after "
-             "the backups"},
+     .help = "no cell serves the group: all are lost or await readmission, including those that "
+             "joined after the backups"},
     {"give-up", .argument = "CELL", .take = take_given_up, .rank = 1, .verbs = {"add"},
      .help = "also give up CELL, which is lost and has no backup, as remove --lost would; may be "
              "repeated"},

@@ -376,8 +376,12 @@ void show_group(struct remotes *all, const struct mover *m)
         print_group_json(&v);
         return;
     }
-    printf("group %.*s, epoch %" PRIu64 ", root cell %.*s\n", SHOWN(v.map->name), v.map->epoch,
-           SHOWN(v.map->cells[0].name));
+    printf("group %.*s, epoch %" PRIu64 ", ", SHOWN(v.map->name), v.map->epoch);
+    if (v.map->epoch == 1 && v.rows->state == RESTORED) { /* See lease_group_assume(). */
+        puts("from a backup that lists no other cell");
+    } else {
+        printf("root cell %.*s\n", SHOWN(v.map->cells[0].name));
+    }
     print_table(&v);
     for (const struct group_pin *pin = v.map->pins; pin < v.map->pins + v.map->pins_count;
          pin++) {
