@@ -12,6 +12,8 @@
  */
 #include "libclient/group/internal.h"
 
+#include "lease/api/group_backup.h"
+
 #include <stdlib.h>
 
 static struct bytes name_of(const struct engine *e)
@@ -167,6 +169,10 @@ static const char *add_subengine(struct group *g, const struct group_cell *cell)
     char endpoints[GROUP_ENDPOINTS_MAX + 1];
     if (g->others_count == ENGINE_OTHER_CELLS_MAX) {
         return "this client has used too many cells of the group; create a new client";
+    }
+    if (group_endpoints_detached(cell->endpoints)) {
+        return "the cell was restored from a group backup, and hasn't been readmitted; run "
+               "`lockctl group add`";
     }
     copy_endpoints(cell, endpoints);
     struct engine_config config = entry_engine->config;

@@ -18,6 +18,8 @@
  */
 #include "libclient/group/internal.h"
 
+#include "lease/api/group_backup.h"
+
 #include <stdlib.h>
 
 enum {
@@ -133,9 +135,9 @@ void roll_call_update(struct group *g, uint64_t now_ms)
  * may use, such as a restored cell. */
 static bool was_searched(const struct engine *e)
 {
-    return e != NULL && (e->in_group.is_called ||
-                         (e->in_group.roll_call != NULL &&
-                          e->link.rounds >= e->in_group.rounds_before + e->endpoints.count));
+    return e->in_group.is_called ||
+           (e->in_group.roll_call != NULL &&
+            e->link.rounds >= e->in_group.rounds_before + e->endpoints.count);
 }
 
 static bool is_orphaned(const struct group *g)
@@ -143,7 +145,10 @@ static bool is_orphaned(const struct group *g)
     const struct roll_call *r = &g->roll_call;
     bool orphaned = r->is_running && !r->is_answered && r->polls >= ORPHANED_POLLS;
     for (uint32_t i = 0; orphaned && i < g->copy->map.cells_count; i++) {
-        orphaned = was_searched(group_find_engine(g, &g->copy->map.cells[i]));
+        const struct group_cell *cell = &g->copy->map.cells[i];
+        const struct engine *e = group_find_engine(g, cell);
+        /* The map of a group backup has no addresses to try. */
+        orphaned = e == NULL ? group_endpoints_detached(cell->endpoints) : was_searched(e);
     }
     return orphaned;
 }

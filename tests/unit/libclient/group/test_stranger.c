@@ -2,6 +2,7 @@
  *
  * test_stranger.c -- a client that meets a restored or recreated group, or a restore drill.
  */
+#include "lease/api/group_backup.h"
 #include "libclient/group/group.h"
 #include "tests/unit/libclient/group/fixture.h"
 
@@ -240,6 +241,28 @@ static void test_client_of_a_restored_cell_follows_it_into_its_group(void **stat
     assert_int_equal(engine_session_state(s), LOCKD_SAFE);
 }
 
+/* The map of a group backup has no addresses, so the client can't call its other cells. */
+static void test_client_of_a_restored_cell_follows_a_second_restore(void **state)
+{
+    struct cells *g = *state = cells_new(/* only_given= */ false);
+    struct cell *east = &g->of[EAST];
+    east->edit_status = restored;
+    east->other_map = "group prod\nepoch 2\n"
+                      "cell east 00000000000000c0 1 " GROUP_DETACHED "0000000000000001\n"
+                      "cell west 00000000000000c1 0 " GROUP_DETACHED "0000000000000001\n"
+                      "pin west w\n";
+    east->other_epoch = 2;
+    session_in(g, /* cache= */ false);
+    read_at(g, NAME, WIRE_LINEARIZABLE);
+    pass(g, 1000);
+    assert_non_null(strstr(engine_last_error(g->entry_engine), "hasn't been readmitted"));
+
+    east->edit_status = NULL;
+    replace(g, EAST, CLOCK_EPOCH, "");
+    pass(g, 2 * RETURN_MS);
+    assert_int_equal(group_map_of(g->entry_engine)->epoch, CLOCK_EPOCH);
+}
+
 #define TEST_OF_MAP(f) cmocka_unit_test_setup_teardown(f, setup, teardown_cells)
 
 int main(void)
@@ -256,6 +279,8 @@ int main(void)
         TEST_OF_MAP(test_older_map_of_its_own_group_is_refused),
         TEST_OF_MAP(test_newer_map_of_its_own_group_needs_no_wait),
         cmocka_unit_test_teardown(test_client_of_a_restored_cell_follows_it_into_its_group,
+                                  teardown_cells),
+        cmocka_unit_test_teardown(test_client_of_a_restored_cell_follows_a_second_restore,
                                   teardown_cells),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
