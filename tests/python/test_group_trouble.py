@@ -132,6 +132,26 @@ def test_other_threads_pass_a_transaction_that_waits_for_a_cell(group: Group, th
         assert not concurrent.futures.wait(waiting, WAIT).not_done
 
 
+def test_a_client_that_has_lost_one_cell_keeps_no_lock_from_others(group: Group, threads: Any
+                                                                   ) -> None:
+    with lockd.connect(group["west"].endpoints, lease=2 * PATIENCE, grace=600) as cell, \
+            lockd.connect(group["west"].endpoints, timeout=WAIT) as other, \
+            cell.register("east/member", ""):
+        witness = cell.lock("west/witness").acquire()
+        first = other.lock("west/lock").acquire()
+        waiter = threads.submit(cell.lock("west/lock", timeout=4 * WAIT).acquire)
+        wait_for("the waiter", lambda: twophase.count(group["west"], "locks_waiting"))
+        group.kill("east")
+        try:
+            wait_for("the end of the lease", witness.lost.is_set, WAIT)
+            first.release()
+            other.lock("west/lock", timeout=WAIT).acquire().release()
+            assert not waiter.done()
+        finally:
+            group.restart_killed()
+        waiter.result(WAIT).release()
+
+
 def test_a_reserved_lock_is_released_and_granted_after_the_decision(group: Group, threads: Any
                                                                     ) -> None:
     def count(what: str) -> int:

@@ -20,6 +20,9 @@ from lockd.written import Written
 
 PLACES_MAX = 10_000
 BACKOFF_MIN, BACKOFF_MAX = 0.02, 1.0  # Seconds between the requests to an overloaded cell.
+# How many seconds a granted lock is kept for a session that is about to end.  In a group, the
+# session may be waiting for another cell, and the lock would be unused and blocked all that time.
+UNSAFE_MAX = 5.0
 
 _SHORTER = "publish a shorter value"
 _ADVICE = {
@@ -129,7 +132,9 @@ def _acquire(client: Owned, options: LockOptions, deadline: Deadline) -> Steps[L
         answer, lock = yield from _request(options, parents, session, deadline)
         if lock is not None:
             return lock
-        if answer.rc == lib.LOCKD_E_NO_NODE and not parents and not created:
+        if answer.rc == lib.LOCKD_OK and session.alive and deadline.left != 0:
+            yield from is_safe(session, deadline)  # The lock was given back.
+        elif answer.rc == lib.LOCKD_E_NO_NODE and not parents and not created:
             parents = True
         elif is_unsupported(answer) and parents and not options.ephemeral:
             try:
@@ -169,6 +174,17 @@ def _wait_ended(name: str) -> WaitEnded:
                      "example because this program was paused or cut off; try again")
 
 
+def _may_keep(session: Session, deadline: Deadline) -> Steps[bool]:
+    """Waits until a granted lock can be used.  False: it must be given back."""
+    left = deadline.left
+    if left is not None and left <= UNSAFE_MAX:
+        return (yield from is_safe(session, deadline.or_try()))
+    try:
+        return (yield from is_safe(session, Deadline(UNSAFE_MAX)))
+    except Unavailable:
+        return False
+
+
 def _request(options: LockOptions, parents: bool, session: Session, deadline: Deadline
              ) -> Steps[Tuple[Any, Optional[Lock]]]:
     """Asks for a lock once.  Returns the answer, and the lock if it was granted."""
@@ -190,7 +206,7 @@ def _request(options: LockOptions, parents: bool, session: Session, deadline: De
         answer = yield start
         if answer.rc == lib.LOCKD_OK and value is not None:
             yield Written([path], Deadline(session.valid_for))
-        if answer.rc == lib.LOCKD_OK and (yield from is_safe(session, deadline.or_try())):
+        if answer.rc == lib.LOCKD_OK and (yield from _may_keep(session, deadline)):
             granted = Lock(options, owned, session)
         return answer, granted
     finally:
