@@ -4,54 +4,95 @@
  *
  * A team usually has rights on its own directory, and on none above it.  Its members could
  * otherwise not get there by clicking.
+ *
+ * The search looks at a limited number of names.  A directory lists its own children first, and
+ * shares the rest equally among its subdirectories.  So a large one can't hide its siblings.
  */
 #include "lockd/http/views/internal.h"
 
 #include <string.h>
 
 enum {
-    DEPTH_MAX = 4,      /* Levels below the directory that are searched... */
-    CHILDREN_MAX = 100, /* ...the first names of each directory... */
-    NAMES_MAX = 2000,   /* ...and names in all. */
+    DEPTH_MAX = 4,     /* Levels below the directory that are searched. */
+    NAMES_MAX = 20000, /* Takes about two milliseconds. */
+    PAGE = 50,
 };
 
 struct walk {
     struct view *v;
     uint8_t path[LEASE_PATH_MAX];
-    uint32_t names_left;
 };
 
-static void search_below(struct walk *w, size_t size, unsigned depth)
+/* The children of the directory whose path is the first `size` bytes of the walk's. */
+struct listing {
+    size_t size;
+    struct lease_child children[PAGE];
+    uint32_t at, count;
+    bool is_last;
+};
+
+/* Returns the next child, or NULL.  Its path is then the first `*ret_size` bytes of the walk's. */
+static const struct lease_child *next_child(struct walk *w, struct listing *l, size_t *ret_size)
+{
+    if (l->at == l->count && !l->is_last) {
+        const char *principal = w->v->frame->principal;
+        const struct bytes after = l->count > 0 ? l->children[l->count - 1].name : bytes_of("", 0);
+        bool more = false;
+        l->at = l->count = 0;
+        (void)lease_list(w->v->source->state, bytes_of(w->path, l->size), after, PAGE,
+                         bytes_of(principal, strlen(principal)), l->children, &l->count, &more);
+        l->is_last = !more;
+    }
+    if (l->at == l->count || view_is_full(w->v, VIEW_ROWS)) {
+        return NULL;
+    }
+    const struct lease_child *child = &l->children[l->at++];
+    const size_t start = l->size + (l->size > 0);
+    w->path[l->size] = '/';
+    memcpy(w->path + start, child->name.data, child->name.size);
+    *ret_size = start + child->name.size;
+    return child;
+}
+
+static bool is_closed_directory(const struct lease_child *child)
+{
+    return child->denied && child->stat.kind == LEASE_DIRECTORY;
+}
+
+/* Looks at up to `share` names.  Returns how many of them it hasn't needed. */
+static uint32_t search_below(struct walk *w, size_t size, unsigned depth, uint32_t share)
 {
     struct view *v = w->v;
-    struct lease_child children[CHILDREN_MAX];
-    uint32_t count = 0;
-    bool more = false;
-    const char *principal = v->frame->principal;
-    (void)lease_list(v->source->state, bytes_of(w->path, size), bytes_of("", 0), CHILDREN_MAX,
-                     bytes_of(principal, strlen(principal)), children, &count, &more);
-    w->names_left -= count < w->names_left ? count : w->names_left;
-    for (uint32_t i = 0; i < count && !view_is_full(v, VIEW_ROWS); i++) {
-        const struct lease_child *child = &children[i];
-        const size_t start = size + (size > 0), end = start + child->name.size;
-        w->path[size] = '/';
-        memcpy(w->path + start, child->name.data, child->name.size);
+    struct listing listing = {.size = size};
+    const struct lease_child *child = NULL;
+    uint32_t directories = 0;
+    size_t end = 0;
+    for (; share > 0 && (child = next_child(w, &listing, &end)) != NULL; share--) {
+        directories += is_closed_directory(child);
         if (!child->denied) {
             HTML(&v->rows, "<li>");
             frame_put_node(&v->rows, v->frame, "files/", text_of(bytes_of(w->path, end)));
             HTML(&v->rows, "</li>\n");
             v->rows_count++;
-        } else if (child->stat.kind == LEASE_DIRECTORY && depth < DEPTH_MAX && w->names_left > 0) {
-            search_below(w, end, depth + 1);
         }
     }
+    listing = (struct listing){.size = size};
+    while (depth < DEPTH_MAX && directories > 0 && share > 0 &&
+           (child = next_child(w, &listing, &end)) != NULL) {
+        if (is_closed_directory(child)) {
+            const uint32_t part = (share + directories - 1) / directories;
+            share -= part - search_below(w, end, depth + 1, part);
+            directories--;
+        }
+    }
+    return share;
 }
 
 void denied_put_readable(struct view *v, struct wire_buffer *b)
 {
-    struct walk w = {.v = v, .names_left = NAMES_MAX};
+    struct walk w = {.v = v};
     memcpy(w.path, v->name.data, v->name.size);
-    search_below(&w, v->name.size, /* depth= */ 1);
+    (void)search_below(&w, v->name.size, /* depth= */ 1, NAMES_MAX);
     HTML(b, "<section>\n<h2>What you may read below it</h2>\n");
     put_search_form(v, b, "Go to a path");
     if (v->rows_count > 0) {
