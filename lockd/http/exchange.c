@@ -197,7 +197,10 @@ static enum MHD_Result serve(struct http_connection *c, const char *path)
     c->request.target = c->target;
     c->request.host = header_of(c, MHD_HTTP_HEADER_HOST);
     c->request.accept = header_of(c, MHD_HTTP_HEADER_ACCEPT);
-    if (!http_host_allowed(h->config, h->machine, c->request.host)) {
+    struct tls_context *certificates = http_share_certificates(h->first);
+    const bool is_allowed = http_host_allowed(h->config, certificates, h->machine, c->request.host);
+    tls_context_release(certificates);
+    if (!is_allowed) {
         return refuse(c, MHD_HTTP_MISDIRECTED_REQUEST,
                       "this replica doesn't recognise the host name in the address: use its IP "
                       "address, or add the name to \"hosts\" of \"http\" in its configuration; see "

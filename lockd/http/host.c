@@ -61,7 +61,8 @@ static bool is_configured(const struct config *config, const char *host)
     return is_host_of(config->http.listen, host);
 }
 
-bool http_host_allowed(const struct config *config, const char *machine, const char *header)
+bool http_host_allowed(const struct config *config, const struct tls_context *certificates,
+                       const char *machine, const char *header)
 {
     char host[ADDRESS_MAX];
     if (header == NULL) {
@@ -69,5 +70,6 @@ bool http_host_allowed(const struct config *config, const char *machine, const c
     }
     return host_of(header, host) &&
            (is_address(host) || strcasecmp(host, "localhost") == 0 ||
-            strcasecmp(host, machine) == 0 || is_configured(config, host));
+            strcasecmp(host, machine) == 0 || is_configured(config, host) ||
+            (certificates != NULL && tls_context_has_host(certificates, host)));
 }

@@ -69,4 +69,7 @@ enum MHD_Result exchange_on_request(void *context, struct MHD_Connection *connec
 void exchange_abandon(struct http_connection *c);
 void exchange_free(struct http_connection *c);
 
+/* Returns a reference to the port's certificates, or NULL.  Any thread may call it. */
+struct tls_context *http_share_certificates(struct http *first);
+
 #endif

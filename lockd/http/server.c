@@ -129,10 +129,11 @@ static void on_tunnel_ended(void *owner, const char *failure)
     http_run(h);
 }
 
-static struct tls_context *share_certificates(struct http *first)
+struct tls_context *http_share_certificates(struct http *first)
 {
     pthread_mutex_lock(&first->certificates_lock);
-    struct tls_context *certificates = tls_context_share(first->certificates);
+    struct tls_context *certificates =
+        first->certificates != NULL ? tls_context_share(first->certificates) : NULL;
     pthread_mutex_unlock(&first->certificates_lock);
     return certificates;
 }
@@ -147,7 +148,7 @@ static bool attach(struct http_connection *c, int fd)
     }
     const struct tunnel_config config = {.loop = h->loop,
                                          .handshakes = h->handshakes,
-                                         .certificates = share_certificates(h->first),
+                                         .certificates = http_share_certificates(h->first),
                                          .ended = on_tunnel_ended,
                                          .owner = c};
     c->tunnel = tunnel_new(&config, fd, &c->fd);
@@ -247,7 +248,7 @@ struct http *http_open(struct ev_loop *loop, const struct config *config,
                        struct tls_context *certificates, const struct http_handler *handler,
                        char ret_error[CONFIG_ERROR_MAX])
 {
-    assert(config->http.tls.on == (certificates != NULL));
+    assert(!config->http.tls.on || certificates != NULL);
     struct http *h = http_new(loop, config, handler, connections_max(config->http.tls.on));
     if (h == NULL) {
         snprintf(ret_error, CONFIG_ERROR_MAX, "the HTTP server can't be started");

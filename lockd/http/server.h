@@ -77,8 +77,8 @@ struct http_handler {
 
 struct http;
 
-/* Opens the port of the configuration, which must have one.  `certificates` NULL: it has no TLS.
- * Returns NULL with the reason in `ret_error`. */
+/* Opens the port of the configuration, which must have one.  A port without TLS uses only the
+ * names in `certificates`, which may then be NULL.  Returns NULL with the reason in `ret_error`. */
 struct http *http_open(struct ev_loop *loop, const struct config *config,
                        struct tls_context *certificates, const struct http_handler *handler,
                        char ret_error[CONFIG_ERROR_MAX]);

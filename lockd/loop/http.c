@@ -182,9 +182,7 @@ bool loop_open_http(struct loop *l, char ret_error[CONFIG_ERROR_MAX])
     if (l->config->http.listen[0] == '\0') {
         return true;
     }
-    struct tls_context *certificates =
-        l->files->http != NULL ? tls_source_context(l->files->http) : NULL;
-    l->http = http_open(l->ev, l->config, certificates, &handler, ret_error);
+    l->http = http_open(l->ev, l->config, loop_http_certificates(l), &handler, ret_error);
     if (l->http != NULL) {
         loop_announce_http(l);
     }

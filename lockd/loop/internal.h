@@ -339,6 +339,10 @@ bool loop_console_take(struct loop *l, const struct http_request *request,
 void loop_console_abandon(void *job);
 void loop_on_side_message(void *context, paxos_id from, struct bytes message);
 
+/* The certificates of the HTTP port, or else those of the first client port; NULL: neither has
+ * TLS.  Borrowed. */
+struct tls_context *loop_http_certificates(const struct loop *l);
+
 /* Tells the other replicas and cells where the console is. */
 void loop_announce_http(struct loop *l);
 

@@ -248,6 +248,12 @@ static void demand_tls(struct loop *l)
     }
 }
 
+struct tls_context *loop_http_certificates(const struct loop *l)
+{
+    const struct tls_source *source = l->files->http != NULL ? l->files->http : l->files->ports[0];
+    return source != NULL ? tls_source_context(source) : NULL;
+}
+
 static void update_all(struct loop *l, bool now)
 {
     demand_tls(l);
@@ -269,8 +275,9 @@ static void update_all(struct loop *l, bool now)
         }
     }
     update(l->files->other_cells, &l->files->other_cells_load, "other cells", now);
-    if (update(l->files->http, &l->files->http_load, "browsers", now)) {
-        http_set_certificates(l->http, tls_source_context(l->files->http));
+    update(l->files->http, &l->files->http_load, "browsers", now);
+    if (l->http != NULL && loop_http_certificates(l) != NULL) {
+        http_set_certificates(l->http, loop_http_certificates(l));
     }
     if (!l->stopping) {
         update_warnings(l);

@@ -120,7 +120,7 @@ static void headers(struct lockctl *ctl, const char *text)
 {
     static const struct config config;
     (void)ctl;
-    if (http_host_allowed(&config, "machine", text)) {
+    if (http_host_allowed(&config, NULL, "machine", text)) {
         const bool bracketed = text[0] == '[';
         char *host = strndup(text + bracketed, strcspn(text + bracketed, bracketed ? "]" : ":"));
         struct in6_addr address;

@@ -5,6 +5,7 @@
 #include "libclient/shared/tls/internal.h"
 
 #include <arpa/inet.h>
+#include <fnmatch.h>
 #include <openssl/x509v3.h>
 #include <stdio.h>
 #include <string.h>
@@ -106,6 +107,35 @@ bool tls_certificate_name(X509 *certificate, size_t at, char ret_name[TLS_NAME_M
         found = true;
     }
     return found;
+}
+
+static bool is_read_only(X509 *certificate, char *ret_uri)
+{
+    char name[TLS_NAME_MAX];
+    for (size_t at = 0; tls_certificate_name(certificate, at, name); at++) {
+        if (fnmatch("lockd://*/read-replica/*", name, FNM_PATHNAME) == 0) {
+            if (ret_uri != NULL) {
+                memcpy(ret_uri, name, sizeof name);
+            }
+            return true;
+        }
+    }
+    return false;
+}
+
+bool tls_stream_is_read_only(const struct tls_stream *stream, char ret_uri[TLS_NAME_MAX])
+{
+    return is_read_only(tls_peer_certificate(stream), ret_uri);
+}
+
+bool tls_context_is_read_only(const struct tls_context *context)
+{
+    return is_read_only(sk_X509_value(context->chain, 0), /* ret_uri= */ NULL);
+}
+
+bool tls_context_has_host(const struct tls_context *context, const char *host)
+{
+    return tls_certificate_has_host(sk_X509_value(context->chain, 0), host);
 }
 
 /* Appends a name to the list for messages.  Anyone may have put the name into a certificate, so

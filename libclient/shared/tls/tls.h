@@ -79,6 +79,14 @@ void tls_context_release(struct tls_context *context); /* Takes NULL. */
 
 struct tls_expiry tls_context_expiry(const struct tls_context *context);
 
+/* Whether this side's certificate is valid for a DNS name or a numeric address. */
+bool tls_context_has_host(const struct tls_context *context, const char *host);
+
+/* A *read-only certificate* is a replica's certificate that also has this URI.  It is for a read
+ * replica, and gives access to the cell's data but no power over it. */
+#define TLS_READ_ONLY_URI "lockd://%s/read-replica/%u"
+bool tls_context_is_read_only(const struct tls_context *context);
+
 enum { TLS_LIST_VERSIONS_MAX = 16 };
 
 /* Which revocation list of each CA is in use.  Further CAs are left out. */
@@ -252,6 +260,10 @@ void tls_stream_trim(struct tls_stream *stream);
  * for the second function, a longer URI with this beginning. */
 bool tls_stream_has_uri(const struct tls_stream *stream, const char *uri);
 bool tls_stream_has_uri_below(const struct tls_stream *stream, const char *beginning);
+
+/* For a stream that is READY or ENDED: if the other side has a read-only certificate, writes the
+ * URI that marks it, and returns true.  `ret_uri` may be NULL. */
+bool tls_stream_is_read_only(const struct tls_stream *stream, char ret_uri[TLS_NAME_MAX]);
 
 /* For a stream that is READY or ENDED: writes the name with the index `at` by which the other
  * side's certificate identifies its owner.  The names are the URIs and then the DNS names among

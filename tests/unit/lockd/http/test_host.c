@@ -32,9 +32,9 @@ static void known_names_are_accepted(void **state)
         "own.example",      "own.example.:7600",   "extra.example:1",   "listen.example:7600",
         "machine-1:7600",
     };
-    assert_true(http_host_allowed(&config, "machine-1", /* header= */ NULL));
+    assert_true(http_host_allowed(&config, NULL, "machine-1", /* header= */ NULL));
     for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++) {
-        if (!http_host_allowed(&config, "machine-1", headers[i])) {
+        if (!http_host_allowed(&config, NULL, "machine-1", headers[i])) {
             fail_msg("%s is refused", headers[i]);
         }
     }
@@ -52,11 +52,11 @@ static void other_names_are_refused(void **state)
         long_name,    "own.example.evil.example",    "127.1",
     };
     for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++) {
-        if (http_host_allowed(&config, "machine-1", headers[i])) {
+        if (http_host_allowed(&config, NULL, "machine-1", headers[i])) {
             fail_msg("\"%s\" is accepted", headers[i]);
         }
     }
-    assert_false(http_host_allowed(&config, /* machine= */ "", ""));
+    assert_false(http_host_allowed(&config, NULL, /* machine= */ "", ""));
 }
 
 int main(void)

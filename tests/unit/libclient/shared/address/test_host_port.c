@@ -100,7 +100,7 @@ int main(void)
                                 member_add_accepts(text) ? 'm' : '-',
                                 take_address(&ctl, text) ? 'l' : '-',
                                 plan_parse_host(&ctl, text, &host) ? 's' : '-',
-                                http_host_allowed(&config, "a", text) ? 'h' : '-',
+                                http_host_allowed(&config, NULL, "a", text) ? 'h' : '-',
                                 '\0'};
         const bool ok = strcmp(readers, rows[i].readers) == 0;
         printf("%s %zu - %s accept %s\n", ok ? "ok" : "not ok", i + 1, readers, text);
