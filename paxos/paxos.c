@@ -220,6 +220,15 @@ static enum paxos_drop receive(struct paxos *p, const struct paxos_message *m)
     return PAXOS_DROP_MALFORMED;
 }
 
+/* No candidate asks a read replica for a promise, so its REJECT only repeats a voter's. */
+bool paxos_disarm(struct paxos_message *m)
+{
+    m->confirmed = 0; /* A FETCH that is a probe would declare slots chosen. */
+    return m->type == PAXOS_MSG_VOTE || m->type == PAXOS_MSG_HEARTBEAT_ACK ||
+           m->type == PAXOS_MSG_FETCH || m->type == PAXOS_MSG_FETCH_PART ||
+           (m->type == PAXOS_MSG_FOUND && m->members->number == 0); /* It asks to join. */
+}
+
 static void advance_log_durable(struct paxos *p)
 {
     while (p->log_durable < p->chosen) {

@@ -418,6 +418,11 @@ enum { PAXOS_STANDING_MS = 20000 };
 void paxos_grant_standing(struct paxos *p, uint64_t as_of_ms);
 bool paxos_has_standing(const struct paxos *p, uint64_t at_ms);
 
+/* For a message from a read replica that isn't trusted.  Returns false if the message must be
+ * dropped.  Otherwise it can only acknowledge or ask for data, and can't teach the receiver
+ * anything about the log or the members. */
+bool paxos_disarm(struct paxos_message *m);
+
 const struct paxos_ready *paxos_ready(struct paxos *p);
 void paxos_advance(struct paxos *p);
 

@@ -310,7 +310,7 @@ static void begin_tls(struct connection *c, struct connection_tls *tls)
     (void)flush_tls(c); /* An error is reported by the next read. */
 }
 
-static void continue_tls(struct connection *c)
+static void continue_tls(struct connection *c, const struct connection_tls *tls)
 {
     char ciphertext[CIPHERTEXT_MAX], content[CIPHERTEXT_MAX + TLS_HELD_MAX];
     const ssize_t got = recv(c->socket, ciphertext, sizeof ciphertext, 0);
@@ -329,7 +329,10 @@ static void continue_tls(struct connection *c)
     /* This yields no content yet, because a replica never sends before the client does. */
     (void)decrypt_input(c, ciphertext, (size_t)got, content);
     (void)flush_tls(c);
-    if (tls_stream_state(c->tls) == TLS_READY) {
+    if (tls_stream_state(c->tls) == TLS_READY && tls->shuns_read_only &&
+        tls_stream_is_read_only(c->tls, /* ret_uri= */ NULL)) {
+        fail(c, "it has a read-only certificate");
+    } else if (tls_stream_state(c->tls) == TLS_READY) {
         c->state = CONNECTION_OPEN;
     } else if (tls_stream_state(c->tls) != TLS_HANDSHAKING) {
         fail(c, connection_end_reason(c));
@@ -358,7 +361,7 @@ void connection_continue(struct connection *c, struct connection_tls *tls)
     if (c->awaits_lookup) {
         end_lookup(c);
     } else if (c->state == CONNECTION_HANDSHAKING) {
-        continue_tls(c);
+        continue_tls(c, tls);
     } else {
         end_connect(c, tls);
     }

@@ -30,6 +30,7 @@ struct connection_tls {
     struct tls_source *certificates; /* NULL: the connections are plain. */
     /* The name that every replica's certificate must have; NULL means the replica's host. */
     char *name;
+    bool shuns_read_only; /* Skip replicas that have a read-only certificate. */
     char *credential; /* The path of the credential's file; NULL: none. */
     char credential_text[CREDENTIAL_TEXT + 1]; /* The credential as it was last read. */
 };

@@ -259,6 +259,7 @@ struct route *route_new(struct ev_loop *ev, const struct group_cell *cell,
          * When the daemon loads new certificate files, route_fits() returns false, and the whole
          * route is replaced. */
         r->tls.certificates = tls_source_copy(access->certificates);
+        r->tls.shuns_read_only = true; /* It could pose as the master, and forge a map. */
         r->context = tls_context_share(tls_source_context(access->certificates));
     }
     if ((access->certificates != NULL && r->tls.certificates == NULL) ||

@@ -60,10 +60,33 @@ struct bytes replica_cell(struct bytes principal)
                : bytes_of(NULL, 0);
 }
 
+/* Only a read replica's own cell can recognize it without a read-only certificate. */
+static bool is_own_read_replica(const struct service *s, struct bytes principal)
+{
+    const struct bytes cell = replica_cell(principal);
+    const struct group_map *map = lease_group_map(s->state);
+    const struct group_cell *own = map != NULL ? group_cell_by_id(map, s->cell_id) : NULL;
+    struct paxos_status status;
+    uint64_t id = 0;
+    if (own == NULL || !bytes_equal(own->name, cell)) {
+        return false;
+    }
+    for (size_t at = strlen("lockd:///replica/") + cell.size; at < principal.size; at++) {
+        id = 10 * id + (uint8_t)(principal.data[at] - '0');
+    }
+    paxos_status(s->paxos, s->now_ms, &status);
+    for (uint32_t i = 0; i < status.members->count; i++) {
+        if (status.members->member[i].id == id) {
+            return status.members->member[i].read_replica;
+        }
+    }
+    return false;
+}
+
 bool service_is_replica(const struct service *s, struct bytes principal)
 {
     const struct bytes cell = replica_cell(principal);
-    return cell.size > 0 && group_has_cell(s, cell);
+    return cell.size > 0 && group_has_cell(s, cell) && !is_own_read_replica(s, principal);
 }
 
 bool service_lists_operator(const struct service *s, struct bytes principal)

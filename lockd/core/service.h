@@ -241,7 +241,7 @@ struct service_request {
     const struct service_watch *watches; /* WATCH_ADD; at most SERVICE_WATCHES_PAGE. */
     uint32_t watches_count;
     paxos_id replica;                /* MEMBER_*, TRANSFER. */
-    bool read_replica;               /* MEMBER_ADD. */
+    bool read_replica;               /* MEMBER_ADD.  PROMOTE: its certificate is read-only. */
     struct bytes address;            /* MEMBER_ADD: where peers connect to the replica. */
     uint64_t history_bytes;          /* CONFIGURE: the new size of history. */
     bool sets_quota;                 /* CONFIGURE: set this quota instead, of the directory

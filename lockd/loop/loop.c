@@ -54,6 +54,9 @@ static void on_client_request(void *context, uint64_t now_ms, uint64_t client,
     gateway_request(l->gateway, request, client, tag, principal, &decoded);
     /* An identity has a buffer of its own, even if it has the name of its port. */
     decoded.identified = principal != clients_port_principal(l->clients, client);
+    if (request->method == OP_MEMBER_PROMOTE) {
+        decoded.read_replica = peers_is_read_only(l->peers, decoded.replica);
+    }
     service_request(l->service, now_ms, &decoded);
 }
 

@@ -84,6 +84,32 @@ static void add_peers(struct warning_list *list, const struct loop *l)
     }
 }
 
+static bool is_read_only(const struct loop *l)
+{
+    return l->files->peers != NULL && tls_context_is_read_only(tls_source_context(l->files->peers));
+}
+
+/* Warns of a certificate that doesn't fit the replica's role. */
+static void add_role(struct warning_list *list, const struct loop *l)
+{
+    struct paxos_status status;
+    paxos_status(service_paxos(l->service), l->polled_ms, &status);
+    if (is_read_only(l) && !status.read_replica && status.members->number > 0) {
+        add(list,
+            "it has a read-only certificate, but isn't a read replica, so other replicas and cells "
+            "refuse it; run lockctl setup --promote %s and deliver its folder, or give it a "
+            "certificate from lockctl cert replica",
+            l->addresses[0].address);
+    } else if (status.read_replica && l->files->peers != NULL && !is_read_only(l) &&
+               !lease_has_no_acls(service_state(l->service))) {
+        add(list,
+            "it is a read replica with a voter's certificate, whose key can act as any client; "
+            "unless it must forward clients or will be promoted, replace it: lockctl setup "
+            "--remove %s --add-read-replica %s",
+            l->addresses[0].address, l->addresses[0].address);
+    }
+}
+
 static void add_audit(struct warning_list *list, const struct loop *l)
 {
     char problem[AUDIT_PROBLEM_MAX];
@@ -112,6 +138,7 @@ static void update_warnings(struct loop *l)
         add_port(list, l->ports[i].listener, l->ports[i].certificates, "clients", "tls");
     }
     add_peers(list, l);
+    add_role(list, l);
     add_certificates(list, l->files->other_cells, /* address= */ NULL, "other cells");
     add_certificates(list, l->files->http, l->config->http.listen, "browsers");
     for (uint32_t i = 0; i < list->count; i++) {
@@ -264,7 +291,11 @@ static void update_all(struct loop *l, bool now)
             clients_revoke(l->clients, i, tls_context_share(tls_source_context(certificates)));
         }
     }
+    const bool was_read_only = is_read_only(l);
     const bool has_new_peers = update(l->files->peers, &l->files->peers_load, "replicas", now);
+    if (was_read_only != is_read_only(l)) {
+        peers_redial(l->peers);
+    }
     /* Replicas that are all revoked, perhaps with their CA, stay together until they are
      * renewed. */
     if (l->files->peers != NULL && !tls_source_is_revoked(l->files->peers)) {

@@ -199,7 +199,12 @@ bool certificates_identify(const struct config *config, const struct tls_stream 
     char name[TLS_NAME_MAX], first[TLS_NAME_MAX] = "";
     const struct config_identity *identity = NULL;
     *ret_who = (struct certified){.principal = ""};
-    for (size_t at = 0; tls_stream_name(stream, at, name); at++) {
+    /* The other names of a read-only certificate would give it the rights of a replica. */
+    const bool is_read_only = tls_stream_is_read_only(stream, first);
+    if (is_read_only) {
+        identity = find_identity(config, first);
+    }
+    for (size_t at = 0; !is_read_only && tls_stream_name(stream, at, name); at++) {
         if (identity == NULL && name[0] != '\0') {
             identity = find_identity(config, name);
         }
@@ -214,7 +219,7 @@ bool certificates_identify(const struct config *config, const struct tls_stream 
         memcpy(ret_who->principal, identity->principal, sizeof identity->principal);
         return true;
     }
-    if (is_replica(first)) {
+    if (is_read_only || is_replica(first)) {
         first[LEASE_PRINCIPAL_MAX] = '\0'; /* A cell with a long name must reach others, too. */
     }
     if (!config_is_principal(first)) {

@@ -31,6 +31,7 @@ struct inbound {
     int fd;            /* -1: closed, to be freed. */
     bool begun;        /* Its first byte has shown whether it uses TLS. */
     struct tls_stream *tls; /* NULL: it doesn't. */
+    enum inbound_proof proof; /* Known with the hello. */
     struct handshake_step *step; /* Not NULL: only another thread may use `tls`. */
     paxos_id peer;     /* 0: no hello yet, or replaced by a newer connection. */
     struct address address;
@@ -174,10 +175,13 @@ static size_t process_hello(struct inbound *in)
     case HELLO_DECODED:
         break;
     }
+    in->proof = in->tls == NULL                                         ? INBOUND_PLAIN
+                : tls_stream_is_read_only(in->tls, /* ret_uri= */ NULL) ? INBOUND_READ_ONLY
+                                                                        : INBOUND_CERTIFICATE;
     const char *refusal =
         is_impostor(in, hello.from)
             ? "the connecting replica's certificate names a different replica; see its \"peer_tls\""
-            : in->all->handler.hello(in->all->handler.context, &hello, in->tls != NULL);
+            : in->all->handler.hello(in->all->handler.context, &hello, in->proof);
     if (refusal != NULL) {
         const enum trace_level level = level_of(in->all, hello.from, refusal);
         trace_event(level, "peer.hello", trace_number("replica", hello.from),
@@ -255,7 +259,9 @@ static size_t process_frame(struct inbound *in, uint64_t now_ms, struct bytes in
         end_inbound(in, TRACE_WARN, "a frame's sender differs from the one in the hello");
         return 0;
     }
-    in->all->handler.message(in->all->handler.context, now_ms, &decoded->message);
+    if (in->proof != INBOUND_READ_ONLY || paxos_disarm(&decoded->message)) {
+        in->all->handler.message(in->all->handler.context, now_ms, &decoded->message);
+    }
     return size;
 }
 

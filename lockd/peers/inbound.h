@@ -9,6 +9,9 @@
  * The first byte shows whether the other replica uses TLS.  If so, its certificate must name
  * the member that the hello claims.  The first byte also shows a link for a forwarded client, which
  * is passed on at once, so that it takes no place of a replica.
+ *
+ * A replica with a read-only certificate may only acknowledge, and ask for data.  Its other
+ * messages are dropped.
  */
 #ifndef LOCKD_PEERS_INBOUND_H
 #define LOCKD_PEERS_INBOUND_H
@@ -29,12 +32,15 @@ enum {
  * u64 checksum of the message | message.  The frames of Paxos have their version in that byte. */
 enum { INBOUND_SIDE = 'S', INBOUND_SIDE_HEAD = 4 + 1 + 8, INBOUND_SIDE_MAX = 1024 * 1024 };
 
+/* How a replica has identified itself. */
+enum inbound_proof { INBOUND_PLAIN, INBOUND_CERTIFICATE, INBOUND_READ_ONLY };
+
 struct inbounds;
 
 struct inbound_handler {
     /* Returns NULL to accept the connection, or the reason for refusing it as a string
      * literal. */
-    const char *(*hello)(void *context, const struct hello *hello, bool with_tls);
+    const char *(*hello)(void *context, const struct hello *hello, enum inbound_proof proof);
     void (*message)(void *context, uint64_t now_ms, const struct paxos_message *message);
     void (*side_message)(void *context, paxos_id from, struct bytes message);
     void (*ended)(void *context, paxos_id peer);

@@ -23,7 +23,7 @@ struct peer *peer_find(struct peers *all, paxos_id id)
 
 /* ------------------------------------------------------------------- inbound */
 
-static const char *on_hello(void *context, const struct hello *hello, bool with_tls)
+static const char *on_hello(void *context, const struct hello *hello, enum inbound_proof proof)
 {
     struct peers *all = context;
     struct peer *p = peer_find(all, hello->from);
@@ -39,12 +39,16 @@ static const char *on_hello(void *context, const struct hello *hello, bool with_
     if (p == NULL) {
         return HELLO_NO_MEMBER "; add it with `lockctl member add`";
     }
+    if (proof == INBOUND_READ_ONLY && !p->may_be_read_only) {
+        return "the connecting replica has a read-only certificate, but isn't a read replica; see "
+               "`lockctl health`";
+    }
     memcpy(p->clients, hello->clients, sizeof p->clients);
     p->clients_count = hello->clients_count;
     p->build = hello->build;
-    p->calls_with_tls = with_tls;
+    p->proof = proof;
     p->has_hung_up = false;
-    if (with_tls) {
+    if (proof != INBOUND_PLAIN) {
         peer_link_upgrade(p);
     }
     if (p->state == PEER_WAITING) {
@@ -137,9 +141,19 @@ static paxos_id id_used(const struct paxos_members *members)
     return members->number > 1 ? members->id_max : 0;
 }
 
-void peers_update(struct peers *all, const struct paxos_members *members)
+static void note_members(struct peers *all, const struct paxos_members *members)
 {
     all->id_used = id_used(members);
+    for (uint32_t i = 0; i < members->count; i++) {
+        struct peer *p = peer_find(all, members->member[i].id);
+        if (p != NULL) {
+            p->may_be_read_only = members->member[i].read_replica || members->number == 0;
+        }
+    }
+}
+
+void peers_update(struct peers *all, const struct paxos_members *members)
+{
     for (uint32_t i = 0; i < PEERS_MAX; i++) {
         struct peer *p = &all->peer[i];
         if (p->id != 0 && !is_among(members, p->id)) {
@@ -153,6 +167,7 @@ void peers_update(struct peers *all, const struct paxos_members *members)
             peer_link_dial(add_peer(all, &members->member[i]));
         }
     }
+    note_members(all, members);
 }
 
 struct peers *peers_new(struct ev_loop *loop, const struct peers_config *config,
@@ -165,7 +180,6 @@ struct peers *peers_new(struct ev_loop *loop, const struct peers_config *config,
     all->loop = loop;
     all->config = *config;
     all->config.members = NULL;
-    all->id_used = id_used(config->members);
     all->handler = *handler;
     all->rng = (struct rng){.state = config->seed};
     all->resolver = resolver_new(loop, peer_link_resolved, all);
@@ -182,6 +196,7 @@ struct peers *peers_new(struct ev_loop *loop, const struct peers_config *config,
             (void)add_peer(all, &config->members->member[i]);
         }
     }
+    note_members(all, config->members);
     if (all->resolver == NULL || all->inbounds == NULL) {
         peers_free(all);
         return NULL;
@@ -228,7 +243,7 @@ bool peers_have_old_build(const struct peers *all, bool if_unknown)
 
 static bool uses_tls(const struct peer *p)
 {
-    return p->calls_with_tls && p->state == PEER_CONNECTED && p->tls != NULL;
+    return p->proof != INBOUND_PLAIN && p->state == PEER_CONNECTED && p->tls != NULL;
 }
 
 bool peers_all_use_tls(const struct peers *all)
@@ -263,6 +278,21 @@ void peers_revoke(struct peers *all, const struct tls_context *context)
             peer_link_revoke(&all->peer[i], context);
         }
     }
+}
+
+void peers_redial(struct peers *all)
+{
+    for (uint32_t i = 0; i < PEERS_MAX; i++) {
+        if (all->peer[i].id != 0) {
+            peer_link_redial(&all->peer[i]);
+        }
+    }
+}
+
+bool peers_is_read_only(struct peers *all, paxos_id id)
+{
+    const struct peer *p = peer_find(all, id);
+    return p != NULL && p->proof == INBOUND_READ_ONLY;
 }
 
 bool peers_without_tls(const struct peers *all, char *ret_list, size_t size)

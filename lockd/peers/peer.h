@@ -106,6 +106,12 @@ bool peers_need_tls(const struct peers *all); /* Whether TLS is demanded. */
 /* Closes the connections with replicas whose certificates `context` refuses. */
 void peers_revoke(struct peers *all, const struct tls_context *context);
 
+/* Connects to all members again, so that they see this replica's current certificate. */
+void peers_redial(struct peers *all);
+
+/* Whether the member had a read-only certificate when it last connected to this replica. */
+bool peers_is_read_only(struct peers *all, paxos_id id);
+
 /* Lists the members that are not connected with TLS yet.  False: all must use it. */
 bool peers_without_tls(const struct peers *all, char *ret_list, size_t size);
 

@@ -32,7 +32,8 @@ struct peer {
     struct hello_client clients[HELLO_CLIENTS_MAX]; /* Its addresses for clients. */
     uint32_t clients_count;
     uint64_t build;      /* According to its last hello; 0: none has arrived. */
-    bool calls_with_tls; /* Its last connection to this replica used TLS. */
+    bool may_be_read_only;    /* It is a read replica, or the members aren't known yet. */
+    enum inbound_proof proof; /* Of its last connection to this replica. */
     bool has_hung_up;    /* That has ended, and this replica hasn't dialled since. */
 
     /* The fields below belong to peer_link.c. */
@@ -75,6 +76,9 @@ void peer_link_free(struct peer *p);
 
 /* Connects in the next turn of the loop.  The link must be waiting. */
 void peer_link_dial(struct peer *p);
+
+/* Replaces a connection that has begun with an earlier certificate of this replica. */
+void peer_link_redial(struct peer *p);
 
 /* Replaces a plain connection to a peer that uses TLS now. */
 void peer_link_upgrade(struct peer *p);

@@ -327,6 +327,13 @@ void peer_link_upgrade(struct peer *p)
 {
     p->plain = false;
     if (p->state == PEER_CONNECTED && p->tls == NULL && certificates(p) != NULL) {
+        peer_link_redial(p);
+    }
+}
+
+void peer_link_redial(struct peer *p)
+{
+    if (p->state == PEER_SHAKING || p->state == PEER_CONNECTED) {
         close_socket(p);
         peer_link_dial(p);
     }

@@ -88,6 +88,11 @@ static void admit(struct conn *c, uint64_t now_ms, const struct origin *origin)
                "the master doesn't know the forwarding replica as a member; see `lockctl status`");
         return;
     }
+    if (c->tls != NULL && tls_stream_is_read_only(c->tls, /* ret_uri= */ NULL)) {
+        refuse(c, now_ms, origin, WIRE_NOT_POSSIBLE,
+               "a replica with a read-only certificate can't forward clients; connect to a voter");
+        return;
+    }
     if (!origin_find_port(origin, c->tls != NULL, all->config, &client.port, detail)) {
         refuse(c, now_ms, origin, WIRE_NOT_POSSIBLE, detail);
         return;
