@@ -194,6 +194,8 @@ check_never_had_store() {
             die "the cell $cell is still serving; a restored one would grant the same locks"
     elif [ "$(cat "$files/has-store" 2>/dev/null)" = "$own" ]; then
         refuse_second_store "on this machine"
+    elif [ -n "$existing" ]; then
+        refuse_second_store "before lockctl setup took its cell over"
     elif [ "$joins" = no ]; then
         ! echo "$answers" | grep -q '"cell_id":"0*[1-9a-f]' ||
             refuse_second_store "its cell has formed"
@@ -223,7 +225,12 @@ check_right_machine() {
 
 # This machine has no files of this replica.
 check_place_is_free() {
-    if [ -e "$config" ]; then
+    if [ -n "$existing" ] && has_store "$store"; then
+        [ -e "$config" ] && [ "$(data_dir "$config")" = "$store" ] ||
+            die "$config should be the configuration of the replica in $store. Move it there," \
+                "and run it as $unit; or repeat lockctl setup --existing with each file named" \
+                "as on its host"
+    elif [ -e "$config" ]; then
         if has_store "$(data_dir "$config")" || is_active; then
             die "$config belongs to a different replica, and $folder is for $endpoint. Is this" \
                 "the right machine? Only if the other replica is no longer a member, stop it" \
@@ -354,6 +361,33 @@ check_others_agree() {
             "step of the CA change on all hosts first, or accept an outage with --force"
 }
 
+# Prints the existing files of the kind $1, such as crl, that the new configuration no longer names.
+dropped_files() {
+    grep -o "\"$1\" *: *\"[^\"]*" "$config" | cut -d '"' -f 4 | sort -u | while read -r path; do
+        grep -qF "\"$path\"" "$stage/lockd.json" || [ ! -f "$path" ] || echo "$path"
+    done
+}
+
+# The first delivery to a replica that was configured by hand must admit the same certificates.
+check_takeover() {
+    while read -r path; do
+        ! list_cas "$path" | grep -qvxF "$(list_cas "$stage/ca.pem")" ||
+            die "$path trusts a CA that $folder lacks. Give lockctl setup --ca-from the cell's" \
+                "CA, and add any other CAs to its ca.pem; or drop them with --force"
+    done <<EOF
+$(dropped_files ca)
+EOF
+    while read -r path; do
+        check_keeps_revocations "$path"
+    done <<EOF
+$(dropped_files crl)
+EOF
+    refusal=$(ask_others "$stage" | refusals | first_error)
+    [ -z "$refusal" ] ||
+        die "these certificates would cut this replica off from $refusal. First make all hosts" \
+            "trust the CA of lockctl setup, or accept an outage with --force"
+}
+
 # ------------------------------------------------------------------------ changes
 
 without_peers() {
@@ -415,7 +449,7 @@ install_files() {
         echo "lockd-install: $config was edited on this machine, and is kept; take the changes" \
             "from $config.new" >&2
     elif [ -z "$edited" ]; then
-        if [ -n "$known" ] && is_active &&
+        if [ -n "$known$existing" ] && [ -e "$config" ] && is_active &&
             [ "$(without_peers "$config")" != "$(without_peers "$stage/lockd.json")" ]; then
             restart=yes
         fi
@@ -542,6 +576,9 @@ own=$setup/$replica
 unit=lockd@$instance
 files=$root/etc/lockd/$instance
 config=$files.json
+existing=$(sed -n 's/^existing=yes.*/yes/p' "$manifest")
+# The packages' unit lockd is lockd@lockd under a shorter name.
+[ -z "$existing" ] || [ "$instance" != lockd ] || is_active || unit=lockd
 
 known='' edited='' restart=''
 [ ! -f "$files/manifest" ] || [ "$(identity "$files/manifest")" != "$own" ] || known=yes
@@ -566,18 +603,21 @@ if has_store "$store"; then
     if [ -z "$force" ] && [ -n "$known" ]; then
         check_dropped_have_left
         check_others_agree
+    elif [ -z "$force" ] && [ -n "$existing" ]; then
+        check_takeover
     fi
 else
     check_never_had_store
 fi
 
 fresh=yes ran=''
-if has_store "$store" && [ "$(cat "$files/has-store" 2>/dev/null)" = "$own" ]; then
+recorded=$(cat "$files/has-store" 2>/dev/null) || true
+if has_store "$store" && { [ "$recorded" = "$own" ] || [ -n "$existing" ]; }; then
     fresh='' ran=yes
 fi
 install_files
 has_store "$store" || make_store
-if [ -n "$fresh" ]; then
+if [ "$recorded" != "$own" ]; then
     echo "$own" >"$files/has-store"
     sync "$files/has-store" "$files"
 fi

@@ -223,14 +223,15 @@ TABLE = (
      ["tools/lockctl/*", "libclient/lockd.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h", "pthread.h"})),
     ("tools/lockctl/commands/cert/*",  # Makes certificates; reads no socket.
-     ["tools/lockctl/*", "libclient/shared/tls/secret.h"],
+     ["tools/lockctl/*", "libclient/shared/tls/secret.h", "libclient/shared/tls/tls.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h", "pthread.h", "sys/socket.h"})),
-    ("tools/lockctl/commands/setup/*", ["tools/lockctl/*"],  # Parses addresses; reads no socket.
+    ("tools/lockctl/commands/setup/*",  # Parses addresses; reads no socket.
+     ["tools/lockctl/*", "libclient/shared/tls/tls.h"],
      Except({"ev.h", "sqlite3.h", "xxhash.h", "pthread.h", "sys/socket.h"})),
     # A backup consists of the store's rows, and is loaded once to verify it.
     ("tools/lockctl/commands/backup/file*",
      ["tools/lockctl/commands/backup/*", "tools/lockctl/os/new_file.h", "lease/lease.h",
-      "lease/api/group_map.h", "lease/group/backup.h",
+      "lease/api/group_map.h", "lease/group/backup.h", "lease/znode/znode.h",
       "paxos/base/*", "paxos/types.h", "lockd/store/backup.h", "lockd/store/store.h"],
      Except({"ev.h", "jansson.h", "xxhash.h", "pthread.h"} | SOCKETS)),
     ("tools/lockctl/commands/backup/group.c", ["tools/lockctl/*", "lockd/mover/cut.h"],

@@ -20,6 +20,7 @@
 #include "libclient/lockd.h"
 
 #include <stdarg.h>
+#include <stdio.h>
 
 /* Exit codes, the same for every subcommand; lockctl(1) lists them. */
 enum exit_code {
@@ -205,6 +206,12 @@ enum exit_code report_refused(const struct lockctl *ctl, const struct lockd_txn 
 
 /* Prints bytes on one line, with the backslash and non-printable ones escaped as in C. */
 void print_escaped(const char *bytes, size_t size);
+
+/* Ends a line about a cell's size with its number of znodes, if it has any. */
+void end_with_znodes(uint64_t znodes);
+
+/* Prints a word so that a shell reads it unchanged. */
+void put_shell_word(FILE *file, const char *word);
 
 /* With --verbose, prints what a waiting session waits for: the holders of the lock, a
  * lock-delay, or earlier waiters. */

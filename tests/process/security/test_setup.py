@@ -25,7 +25,7 @@ def _():
     with new_site() as site:
         done = site.shell("lockctl setup --dir \"it's a\" a 192.0.2.1 DB.invalid 2001:DB8:0::1 "
                           "db.invalid:7410 '[2001:db8::2]:7410' tls")
-        assert b"6 replicas survive no more failures than 5" in done.stderr, done
+        assert b"6 voters survive no more failures than 5" in done.stderr, done
         ok(site.shell("cat \"it's a\"/tls/ca.key >>\"it's a\"/tls/ca.pem; mv \"it's a\" a;"
                       """echo '{"audit": {"reads": true}, "x": "@HOST@:1"}' >a/settings.json;"""
                       "lockctl setup --dir a --update"))

@@ -24,7 +24,7 @@
 
 enum {
     OPTIONS_MAX = 32, /* Of one command, together with the global options. */
-    FORMS_MAX = 8,    /* Usage lines of one command. */
+    FORMS_MAX = 9,    /* Usage lines of one command. */
     ROW_WORDS_MAX = 5,
 };
 

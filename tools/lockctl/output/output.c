@@ -11,6 +11,7 @@
 #include "libclient/driver/raw.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -382,4 +383,23 @@ void print_escaped(const char *bytes, size_t size)
             putchar(c);
         }
     }
+}
+
+void end_with_znodes(uint64_t znodes)
+{
+    if (znodes > 0) {
+        printf(", %" PRIu64 " znode%s", znodes, znodes == 1 ? "" : "s");
+    }
+    putchar('\n');
+}
+
+void put_shell_word(FILE *file, const char *word)
+{
+    const bool plain = strspn(word, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+                                    "0123456789_./:,@+-") == strlen(word);
+    fputs(plain ? "" : "'", file);
+    for (; *word != 0; word++) {
+        fputs(*word == '\'' ? "'\\''" : (char[]){*word, 0}, file);
+    }
+    fputs(plain ? "" : "'", file);
 }

@@ -6,8 +6,6 @@
  *     replica-ID.pem .key          for replicas: issue.h
  *     client-NAME.pem .key         for clients
  *     client-NAME.superseded       the certificates that renewals have replaced; replicas too
- *
- * Replicas notice changed files by themselves.
  */
 #include "tools/lockctl/commands/cert/issue.h"
 
@@ -19,6 +17,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 struct maker {
     struct lockctl *ctl;
@@ -43,6 +42,33 @@ static enum exit_code print_made(const struct maker *m, const char *name, enum e
     X509_free(x509);
     printf("%s/%s.pem and %s.key, valid until %s\n", m->folder.dir, name, name, date);
     return EXIT_DONE;
+}
+
+/* Prints how the replicas get the changed `files`.  No replica reads the folder of a cell of
+ * `lockctl setup`, whose certificates are in its subfolder tls. */
+static void print_delivery(const struct maker *m, const char *files)
+{
+    char cell[PATH_MAX], plan[PATH_MAX + sizeof "/cell.json"];
+    size_t size = strlen(m->folder.dir);
+    while (size > 1 && m->folder.dir[size - 1] == '/') {
+        size--;
+    }
+    const bool has_parent = size > strlen("/tls") &&
+                            memcmp(m->folder.dir + size - strlen("/tls"), "/tls", 4) == 0;
+    snprintf(cell, sizeof cell, has_parent ? "%.*s" : "%.*s/..",
+             (int)(has_parent ? size - strlen("/tls") : size), m->folder.dir);
+    snprintf(plan, sizeof plan, "%s/cell.json", cell);
+    if (access(plan, F_OK) != 0) {
+        printf("This takes effect when you copy %s to all replicas, which need no restart.\n",
+               files);
+        return;
+    }
+    printf("This takes effect when all replicas have %s. For each cell that\n"
+           "shares this CA, update its folders, and deliver them to all its hosts:\n"
+           "  lockctl setup --dir ",
+           files);
+    put_shell_word(stdout, cell);
+    printf(" --update\n");
 }
 
 static enum exit_code add_ca(struct maker *m)
@@ -96,7 +122,8 @@ static enum exit_code make_new_ca(struct maker *m, char **arguments)
     }
     const enum exit_code code = add_ca(m);
     if (code == EXIT_DONE) {
-        printf("copy ca.pem and crl.pem to all machines before you replace a certificate\n");
+        print_delivery(m, "ca.pem and crl.pem");
+        printf("Also copy ca.pem to all clients, before you replace any certificate.\n");
     }
     return code;
 }
@@ -148,17 +175,19 @@ static enum exit_code drop_old_ca(struct maker *m, char **arguments)
     if (!cert_folder_drop_ca(&m->folder, old)) {
         return EXIT_OTHER;
     }
-    printf("%s/ca.pem and crl.pem no longer have the old CA; copy them to all machines\n",
-           m->folder.dir);
+    printf("%s/ca.pem and crl.pem no longer have the old CA\n", m->folder.dir);
+    print_delivery(m, "ca.pem and crl.pem");
+    printf("Also copy ca.pem to all clients.\n");
     return EXIT_DONE;
 }
 
-static enum exit_code make_replica(struct maker *m, char **arguments)
+static enum exit_code make_member(struct maker *m, char **arguments, bool read_only)
 {
     uint64_t id = 0;
     const char *cell = arguments[0];
     if (cell == NULL || arguments[1] == NULL || arguments[2] == NULL) {
-        return usage_error(m->ctl, "replica needs CELL, ID and at least one HOST");
+        return usage_error(m->ctl, "%sreplica needs CELL, ID and at least one HOST",
+                           read_only ? "read-" : "");
     }
     if (!cert_check_cell(m->ctl, cell)) {
         return EXIT_USAGE;
@@ -167,9 +196,21 @@ static enum exit_code make_replica(struct maker *m, char **arguments)
         return usage_error(m->ctl, "the ID of a replica is a number from 1 to %d", UINT16_MAX);
     }
     char file[CERT_FILE_SIZE];
-    return print_made(m, file,
-                      cert_issue_replica(&m->folder, cell, (uint16_t)id,
-                                         (const char *const *)arguments + 2, m->days, file));
+    const struct cert_replica replica = {.cell = cell,
+                                         .id = (uint16_t)id,
+                                         .hosts = (const char *const *)arguments + 2,
+                                         .read_only = read_only};
+    return print_made(m, file, cert_issue_replica(&m->folder, &replica, m->days, file));
+}
+
+static enum exit_code make_replica(struct maker *m, char **arguments)
+{
+    return make_member(m, arguments, /* read_only= */ false);
+}
+
+static enum exit_code make_read_replica(struct maker *m, char **arguments)
+{
+    return make_member(m, arguments, /* read_only= */ true);
 }
 
 static enum exit_code make_client(struct maker *m, char **arguments)
@@ -188,8 +229,9 @@ static enum exit_code write_lists(const struct maker *m)
         return EXIT_OTHER;
     }
     const int count = cert_folder_count_revoked(&m->folder);
-    printf("%s/crl.pem lists %d revoked certificate%s; replicas reload it automatically\n",
-           m->folder.dir, count, count == 1 ? "" : "s");
+    printf("%s/crl.pem lists %d revoked certificate%s\n", m->folder.dir, count,
+           count == 1 ? "" : "s");
+    print_delivery(m, "crl.pem");
     return EXIT_DONE;
 }
 
@@ -263,7 +305,8 @@ static enum exit_code cmd_cert(struct lockctl *ctl, int argc, char **argv)
     } actions[] = {{"ca", make_ca},         {"replica", make_replica},
                    {"client", make_client}, {"revoke", revoke_files},
                    {"new-ca", make_new_ca}, {"drop-old-ca", drop_old_ca},
-                   {"check-crl", check_lists}, {"merge-crl", merge_lists}};
+                   {"check-crl", check_lists}, {"merge-crl", merge_lists},
+                   {"read-replica", make_read_replica}};
     struct maker m = {.ctl = ctl, .folder = {.ctl = ctl, .dir = "."}};
     if (!parse_options(ctl, argc, argv, &m)) {
         return EXIT_USAGE;
@@ -293,6 +336,9 @@ const struct command cert_command = {
                        "lockd.conf(5), or replica-ID-CELL.pem and .key if another cell has "
                        "those names; each HOST is a name or address by which clients reach the "
                        "replica, including that of a load balancer"},
+              {.verb = "read-replica", .operands = "CELL ID HOST...",
+               .help = "like replica, but the certificate is read-only: its replica receives all "
+                       "data, but can't vote, forward clients or change a group"},
               {.verb = "client", .operands = "NAME",
                .help = "create client-NAME.pem and .key, for lockctl --cert and --key"},
               {.verb = "revoke", .operands = "FILE...", .help = "add certificates to crl.pem"},
@@ -309,5 +355,5 @@ const struct command cert_command = {
                .help = "add the revocations of FILE, another copy of crl.pem, to crl.pem"}},
     .summary = "Create a CA, and certificates for replicas and clients.",
     .text = "Doesn't use the cell.\n",
-    .notes = "To renew a certificate, run the same command again. Replicas reload changed\n"
-             "files automatically.\n"};
+    .notes = "To renew a certificate, run the same command again. Replicas need no restart,\n"
+             "but you must copy the changed files to them.\n"};

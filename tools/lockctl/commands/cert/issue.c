@@ -5,6 +5,7 @@
 #include "tools/lockctl/commands/cert/issue.h"
 
 #include "libclient/shared/tls/secret.h"
+#include "libclient/shared/tls/tls.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -267,14 +268,18 @@ static enum exit_code issue(const struct cert_folder *f, const char *file, const
     return written ? EXIT_DONE : EXIT_OTHER;
 }
 
-enum exit_code cert_issue_replica(struct cert_folder *folder, const char *cell, uint16_t id,
-                                  const char *const *hosts, int days,
-                                  char ret_file[CERT_FILE_SIZE])
+enum exit_code cert_issue_replica(struct cert_folder *folder, const struct cert_replica *replica,
+                                  int days, char ret_file[CERT_FILE_SIZE])
 {
+    const char *cell = replica->cell;
+    const uint16_t id = replica->id;
     char names[NAMES_MAX_BYTES], name[NAME_MAX_BYTES + 1];
     snprintf(name, sizeof name, "replica %u of %.40s", id, cell);
-    snprintf(names, sizeof names, "URI:" REPLICA_URI, cell, id);
-    for (; *hosts != NULL; hosts++) {
+    const int size = snprintf(names, sizeof names, "URI:" REPLICA_URI, cell, id);
+    if (replica->read_only) {
+        snprintf(names + size, sizeof names - (size_t)size, ",URI:" TLS_READ_ONLY_URI, cell, id);
+    }
+    for (const char *const *hosts = replica->hosts; *hosts != NULL; hosts++) {
         if (!add_host(folder->ctl, *hosts, names)) {
             return EXIT_USAGE;
         }

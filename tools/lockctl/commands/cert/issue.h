@@ -33,11 +33,16 @@ enum { CERT_DAYS_MAX = 36500 }; /* The longest validity of a certificate. */
 /* Adds a CA, which issues all further certificates. */
 enum exit_code cert_issue_ca(struct cert_folder *folder, int days);
 
-/* Issue or renew a certificate.  Both functions load the folder if necessary.  `hosts` ends
- * with NULL. */
-enum exit_code cert_issue_replica(struct cert_folder *folder, const char *cell, uint16_t id,
-                                  const char *const *hosts, int days,
-                                  char ret_file[CERT_FILE_SIZE]);
+struct cert_replica {
+    const char *cell;
+    uint16_t id;
+    const char *const *hosts; /* Ends with NULL. */
+    bool read_only;           /* See TLS_READ_ONLY_URI. */
+};
+
+/* Issue or renew a certificate.  Both functions load the folder if necessary. */
+enum exit_code cert_issue_replica(struct cert_folder *folder, const struct cert_replica *replica,
+                                  int days, char ret_file[CERT_FILE_SIZE]);
 enum exit_code cert_issue_client(struct cert_folder *folder, const char *name, int days,
                                  char ret_file[CERT_FILE_SIZE]);
 

@@ -4,6 +4,7 @@
  */
 #include "tools/lockctl/commands/setup/folders.h"
 
+#include "tools/lockctl/os/input.h"
 #include "tools/lockctl/os/new_file.h"
 
 #include <errno.h>
@@ -12,7 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define HOST_PLACEHOLDER "@HOST@"
+enum { JSON_FILE_MAX = 16 * 1024 * 1024 }; /* Far more than lockd accepts as a configuration. */
 
 /* ------------------------------------------------------------------------- files */
 
@@ -64,10 +65,28 @@ static bool text_end(const struct folders *f, struct text_file *t)
     return good;
 }
 
-/* Writes `json` to a file, and releases the reference to it.  `host` replaces HOST_PLACEHOLDER,
- * unless it is NULL. */
+static void put_expanded(FILE *file, const char *text, const struct plan_replica *r)
+{
+    char host[PLAN_ADDRESS_SIZE];
+    plan_address(&r->host, 0, host);
+    *strrchr(host, ':') = 0;
+    while (*text != 0) {
+        if (strncmp(text, FOLDERS_HOST, strlen(FOLDERS_HOST)) == 0) {
+            fputs(host, file);
+            text += strlen(FOLDERS_HOST);
+        } else if (strncmp(text, FOLDERS_INSTANCE, strlen(FOLDERS_INSTANCE)) == 0) {
+            fputs(r->instance, file);
+            text += strlen(FOLDERS_INSTANCE);
+        } else {
+            fputc(*text++, file);
+        }
+    }
+}
+
+/* Writes `json` to a file, and releases the reference to it.  Fills in the placeholders for the
+ * replica `r`, unless that is NULL. */
 static bool write_json(const struct folders *f, const char *folder, const char *name,
-                       json_t *json, const char *host)
+                       json_t *json, const struct plan_replica *r)
 {
     struct text_file t;
     char *dump = json_dumps(json, JSON_INDENT(4));
@@ -77,58 +96,52 @@ static bool write_json(const struct folders *f, const char *folder, const char *
         return false;
     }
     const bool begun = text_begin(f, folder, name, &t);
-    const char *rest = dump;
-    for (const char *at;
-         begun && host != NULL && (at = strstr(rest, HOST_PLACEHOLDER)) != NULL;) {
-        fprintf(t.file, "%.*s%s", (int)(at - rest), rest, host);
-        rest = at + strlen(HOST_PLACEHOLDER);
+    if (begun && r != NULL) {
+        put_expanded(t.file, dump, r);
     }
     if (begun) {
-        fprintf(t.file, "%s\n", rest);
+        fprintf(t.file, "%s\n", r != NULL ? "" : dump);
     }
     free(dump);
     return begun && text_end(f, &t);
 }
 
-void put_shell_word(FILE *file, const char *word)
-{
-    const bool plain = strspn(word, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
-                                    "0123456789_./:,@+-") == strlen(word);
-    fputs(plain ? "" : "'", file);
-    for (; *word != 0; word++) {
-        fputs(*word == '\'' ? "'\\''" : (char[]){*word, 0}, file);
-    }
-    fputs(plain ? "" : "'", file);
-}
-
 /* --------------------------------------------------------------------- settings */
+
+json_t *folders_read_json(const struct folders *f, const char *path)
+{
+    json_error_t error;
+    size_t size = 0;
+    char *text = input_read(path, JSON_FILE_MAX, &size);
+    if (text == NULL) {
+        print_error(f->plan.ctl, path, "%s", input_strerror(errno));
+        return NULL;
+    }
+    /* Editors on Windows begin a file with a byte-order mark. */
+    const size_t bom = size >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+    json_t *json = json_loadb(text + bom, size - bom, JSON_REJECT_DUPLICATES, &error);
+    if (json == NULL && size >= 2 && (text[0] == '\xff' || text[0] == '\xfe')) {
+        print_error(f->plan.ctl, path, "this is UTF-16; save it as UTF-8");
+    } else if (json == NULL) {
+        print_error(f->plan.ctl, path, "line %d, column %d: %s", error.line, error.column,
+                    error.text);
+    }
+    free(text);
+    return json;
+}
 
 bool folders_read_settings(struct folders *f)
 {
     static const char *const own[] = {"cell", "replica", "peers", "data_dir"};
     char path[PATH_MAX];
-    json_error_t error;
     if (!folders_path(f, "settings.json", path)) {
         return false;
     }
-    FILE *file = fopen(path, "re");
-    if (file == NULL) {
-        const bool missing = errno == ENOENT;
-        if (!missing) {
-            print_error(f->plan.ctl, path, "%s", strerror(errno));
-        }
-        return missing;
+    if (access(path, F_OK) != 0 && errno == ENOENT) {
+        return true;
     }
-    /* Editors on Windows begin a file with a byte-order mark. */
-    char bom[3];
-    if (fread(bom, 1, sizeof bom, file) != sizeof bom || memcmp(bom, "\xef\xbb\xbf", 3) != 0) {
-        (void)fseek(file, 0, SEEK_SET);
-    }
-    f->settings = json_loadf(file, JSON_REJECT_DUPLICATES, &error);
-    fclose(file);
+    f->settings = folders_read_json(f, path);
     if (f->settings == NULL) {
-        print_error(f->plan.ctl, path, "line %d, column %d: %s", error.line, error.column,
-                    error.text);
         return false;
     }
     bool good = json_is_object(f->settings);
@@ -166,25 +179,24 @@ static json_t *http_json(const struct plan_host *host)
     return address_json(host->kind == HOST_LOOPBACK ? host : &loopback, PLAN_HTTP_OFFSET);
 }
 
-static json_t *tls_json(const char *instance)
+static json_t *tls_json(void)
 {
-    return json_pack("{s:s++, s:s++, s:s++, s:s++}",                  //
-                     "cert", "/etc/lockd/", instance, "/replica.pem", //
-                     "key", "/etc/lockd/", instance, "/replica.key",  //
-                     "ca", "/etc/lockd/", instance, "/ca.pem",        //
-                     "crl", "/etc/lockd/", instance, "/crl.pem");
+    return json_pack("{s:s, s:s, s:s, s:s}",                                //
+                     "cert", "/etc/lockd/" FOLDERS_INSTANCE "/replica.pem", //
+                     "key", "/etc/lockd/" FOLDERS_INSTANCE "/replica.key",  //
+                     "ca", "/etc/lockd/" FOLDERS_INSTANCE "/ca.pem",        //
+                     "crl", "/etc/lockd/" FOLDERS_INSTANCE "/crl.pem");
 }
 
-/* Returns the replica's configuration, or NULL if out of memory. */
-static json_t *config_json(const struct folders *f, const struct plan_replica *r)
+json_t *folders_usual_config(const struct folders *f, const struct plan_replica *r)
 {
     json_t *peers = json_object();
     int failed = 0;
     for (size_t i = 0; i < f->plan.count; i++) {
-        char id[sizeof "65535"];
+        char id[sizeof "65535"], address[PLAN_ADDRESS_SIZE];
         snprintf(id, sizeof id, "%u", f->plan.replicas[i].id);
-        failed |= json_object_set_new(
-            peers, id, address_json(&f->plan.replicas[i].host, PLAN_PEER_OFFSET));
+        failed |=
+            json_object_set_new(peers, id, json_string(plan_peer(&f->plan.replicas[i], address)));
     }
     json_t *config = json_pack("{s:s, s:i, s:s+, s:o}", "cell", f->plan.cell, "replica", r->id,
                                "data_dir", "/var/lib/lockd/", r->instance, "peers", peers);
@@ -199,9 +211,9 @@ static json_t *config_json(const struct folders *f, const struct plan_replica *r
         {"principal", json_string("")},
         {"first_admin", json_string(f->plan.admin)},
         {"operators", json_string("operators")},
-        {"tls", tls_json(r->instance)},
-        {"peer_tls", tls_json(r->instance)},
-        {"audit", json_pack("{s:s++}", "file", "/var/log/lockd/", r->instance, ".audit")},
+        {"tls", tls_json()},
+        {"peer_tls", tls_json()},
+        {"audit", json_pack("{s:s}", "file", "/var/log/lockd/" FOLDERS_INSTANCE ".audit")},
     };
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         failed |= json_object_set_new(config, fields[i].name, fields[i].value);
@@ -209,8 +221,36 @@ static json_t *config_json(const struct folders *f, const struct plan_replica *r
     /* A credential alone identifies a client, too. */
     failed |= json_object_set_new(json_object_get(config, "tls"), "client_cert",
                                   json_string("optional"));
-    if (failed != 0 ||
-        (f->settings != NULL && json_object_update_recursive(config, f->settings) != 0)) {
+    if (failed != 0) {
+        json_decref(config);
+        return NULL;
+    }
+    return config;
+}
+
+/* Applies a merge patch, which may be NULL.  Returns false if out of memory. */
+static bool merge(json_t *object, json_t *patch)
+{
+    const char *name = NULL;
+    json_t *value = NULL;
+    bool good = object != NULL;
+    json_object_foreach(patch, name, value) {
+        json_t *before = json_object_get(object, name);
+        if (json_is_null(value)) {
+            json_object_del(object, name);
+        } else if (json_is_object(before) && json_is_object(value)) {
+            good = good && merge(before, value);
+        } else {
+            good = good && json_object_set_new(object, name, json_deep_copy(value)) == 0;
+        }
+    }
+    return good;
+}
+
+static json_t *config_json(const struct folders *f, const struct plan_replica *r)
+{
+    json_t *config = folders_usual_config(f, r);
+    if (!merge(config, r->own) || !merge(config, f->settings)) {
         json_decref(config);
         return NULL;
     }
@@ -219,12 +259,15 @@ static json_t *config_json(const struct folders *f, const struct plan_replica *r
 
 /* ---------------------------------------------------------------------- folders */
 
-static void put_endpoints(FILE *file, const struct setup_plan *plan)
+static void put_endpoints(FILE *file, const struct setup_plan *plan, bool only_voters)
 {
-    for (size_t i = 0; i < plan->count; i++) {
+    const char *separator = "";
+    for (const struct plan_replica *r = plan->replicas; r < plan->replicas + plan->count; r++) {
         char address[PLAN_ADDRESS_SIZE];
-        fprintf(file, "%s%s", i > 0 ? "," : "",
-                plan_address(&plan->replicas[i].host, 0, address));
+        if (!only_voters || !r->read_replica) {
+            fprintf(file, "%s%s", separator, plan_address(&r->host, 0, address));
+            separator = ",";
+        }
     }
 }
 
@@ -242,14 +285,14 @@ static bool write_manifest(const struct folders *f, const char *folder,
             "replica=%u\ninstance=%s\njoins=%s\nendpoint=%s\nendpoints=",
             f->plan.cell, f->plan.id, f->plan.version, r->id, r->instance,
             r->joins ? "yes" : "no", plan_address(&r->host, 0, address));
-    put_endpoints(t.file, &f->plan);
-    fputc('\n', t.file);
+    put_endpoints(t.file, &f->plan, /* only_voters= */ false);
+    fputs(r->own != NULL ? "\nexisting=yes\n" : "\n", t.file);
     return text_end(f, &t);
 }
 
 static bool write_host(const struct folders *f, const struct plan_replica *r, const char *file)
 {
-    char folder[PLAN_ADDRESS_SIZE], host[PLAN_ADDRESS_SIZE], path[PATH_MAX];
+    char folder[PLAN_ADDRESS_SIZE], path[PATH_MAX];
     if (!folders_path(f, plan_folder(&r->host, folder), path)) {
         return false;
     }
@@ -257,10 +300,8 @@ static bool write_host(const struct folders *f, const struct plan_replica *r, co
         print_error(f->plan.ctl, path, "%s", strerror(errno));
         return false;
     }
-    plan_address(&r->host, 0, host);
-    *strrchr(host, ':') = 0;
     return cert_folder_export(&f->tls, file, path, "replica") &&
-           write_json(f, folder, "lockd.json", config_json(f, r), host) &&
+           write_json(f, folder, "lockd.json", config_json(f, r), r) &&
            write_manifest(f, folder, r);
 }
 
@@ -278,7 +319,7 @@ static bool write_admin(const struct folders *f, const char *final_path)
             "# If this folder has moved, first run in it: lockctl setup --update\n"
             "export LOCKD_ENDPOINTS='",
             f->plan.admin, f->plan.cell);
-    put_endpoints(t.file, &f->plan);
+    put_endpoints(t.file, &f->plan, /* only_voters= */ true);
     fputs("'\nexport LOCKD_CA=", t.file);
     put_shell_word(t.file, final_path);
     fputs("/tls/ca.pem\n", t.file);
@@ -293,13 +334,22 @@ static bool write_admin(const struct folders *f, const char *final_path)
     return text_end(f, &t);
 }
 
+/* The settings belong to the user, so they are written only if they are missing. */
+static bool write_settings(const struct folders *f)
+{
+    char path[PATH_MAX];
+    return folders_path(f, "settings.json", path) &&
+           (access(path, F_OK) == 0 ||
+            write_json(f, ".", "settings.json",
+                       f->settings != NULL ? json_incref(f->settings) : json_object(),
+                       /* r= */ NULL));
+}
+
 /* The plan is written first: after a failure, --update writes the rest from it. */
 bool folders_write(const struct folders *f, const char *final_path)
 {
-    bool good = write_json(f, ".", "cell.json", plan_to_json(&f->plan), /* host= */ NULL) &&
-                (f->settings != NULL ||
-                 write_json(f, ".", "settings.json", json_object(), /* host= */ NULL)) &&
-                write_admin(f, final_path);
+    bool good = write_json(f, ".", "cell.json", plan_to_json(&f->plan), /* r= */ NULL) &&
+                write_settings(f) && write_admin(f, final_path);
     for (size_t i = 0; good && i < f->plan.count; i++) {
         good = write_host(f, &f->plan.replicas[i], f->files[i]);
     }

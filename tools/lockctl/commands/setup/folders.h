@@ -15,6 +15,10 @@
 
 #include "tools/lockctl/commands/setup/plan.h"
 
+/* In settings, these stand for each host's name or address, and for its systemd instance. */
+#define FOLDERS_HOST "@HOST@"
+#define FOLDERS_INSTANCE "@INSTANCE@"
+
 struct folders {
     struct setup_plan plan;
     struct cert_folder tls; /* The CA, with its revocation lists loaded. */
@@ -24,14 +28,18 @@ struct folders {
 };
 
 bool folders_path(const struct folders *f, const char *name, char ret_path[PATH_MAX]);
+/* Returns the contents of a user's JSON file, or NULL. */
+json_t *folders_read_json(const struct folders *f, const char *path);
 bool folders_read_settings(struct folders *f);
+
+/* Returns the replica's configuration without its own fields and the settings, or NULL if out of
+ * memory.  Those two are merge patches (RFC 7396), in which null deletes a field. */
+json_t *folders_usual_config(const struct folders *f, const struct plan_replica *r);
+
 /* Writes all files, each of them atomically.  `final_path` is the absolute path that `dir` has,
  * or will have when it is complete. */
 bool folders_write(const struct folders *f, const char *final_path);
 /* Deletes the host's folder, unless the user has put other files into it. */
 void folders_remove(const struct folders *f, const struct plan_host *host);
-
-/* Prints a word so that a shell reads it unchanged. */
-void put_shell_word(FILE *file, const char *word);
 
 #endif

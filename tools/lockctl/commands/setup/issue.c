@@ -4,7 +4,15 @@
  */
 #include "tools/lockctl/commands/setup/issue.h"
 
+#include "libclient/shared/tls/tls.h"
+
+#include <arpa/inet.h>
 #include <openssl/pem.h>
+#include <openssl/x509v3.h>
+#include <string.h>
+#include <strings.h>
+
+enum { NAME_SIZE = 256 };
 
 /* Parses a PEM string.  Returns NULL if it isn't a certificate. */
 static X509 *parse_certificate(const json_t *pem)
@@ -49,12 +57,74 @@ enum exit_code issue_replica(struct folders *f, size_t at, int days)
 {
     struct plan_replica *r = &f->plan.replicas[at];
     const char *hosts[1 + PLAN_BALANCERS_MAX + 1] = {r->host.name};
-    for (size_t i = 0; i < f->plan.balancers.count; i++) {
+    /* With a balancer's name, a read replica's key could pose as the whole cell. */
+    for (size_t i = 0; !r->read_replica && i < f->plan.balancers.count; i++) {
         hosts[1 + i] = f->plan.balancers.items[i].name;
     }
-    const enum exit_code code =
-        cert_issue_replica(&f->tls, f->plan.cell, r->id, hosts, days, f->files[at]);
+    const struct cert_replica replica = {
+        .cell = f->plan.cell, .id = r->id, .hosts = hosts, .read_only = r->read_replica};
+    const enum exit_code code = cert_issue_replica(&f->tls, &replica, days, f->files[at]);
     return code != EXIT_DONE ? code : remember_certificate(f, r);
+}
+
+/* Writes an alternative name as text, or "" if it is neither a host nor a URI. */
+static int name_to_text(const GENERAL_NAME *name, char ret_text[NAME_SIZE])
+{
+    int type = 0;
+    const ASN1_STRING *value = GENERAL_NAME_get0_value(name, &type);
+    ret_text[0] = 0;
+    if (type == GEN_DNS || type == GEN_URI) {
+        snprintf(ret_text, NAME_SIZE, "%.*s", ASN1_STRING_length(value),
+                 (const char *)ASN1_STRING_get0_data(value));
+    } else if (type == GEN_IPADD && ASN1_STRING_length(value) % 12 == 4) {
+        inet_ntop(ASN1_STRING_length(value) == 4 ? AF_INET : AF_INET6, ASN1_STRING_get0_data(value),
+                  ret_text, NAME_SIZE);
+    }
+    return type;
+}
+
+static bool keep_names(struct folders *f, struct plan_replica *r, const X509 *x509)
+{
+    GENERAL_NAMES *names = X509_get_ext_d2i(x509, NID_subject_alt_name, NULL, NULL);
+    char read_only[NAME_SIZE], text[NAME_SIZE];
+    bool good = true;
+    snprintf(read_only, sizeof read_only, TLS_READ_ONLY_URI, f->plan.cell, r->id);
+    for (int i = 0; good && i < sk_GENERAL_NAME_num(names); i++) {
+        if (name_to_text(sk_GENERAL_NAME_value(names, i), text) == GEN_URI) {
+            r->read_replica = r->read_replica || strcmp(text, read_only) == 0;
+        } else if (text[0] != 0 && !plan_is_host(text)) {
+            print_error(f->plan.ctl, "warning",
+                        "a renewal drops a wildcard from the certificate of replica %u; give the "
+                        "names that clients use with --renew --balancer",
+                        r->id);
+        } else if (text[0] != 0 && strcasecmp(text, r->host.name) != 0) {
+            good = plan_add_balancer(f->plan.ctl, &f->plan.balancers, text);
+        }
+    }
+    GENERAL_NAMES_free(names);
+    return good;
+}
+
+enum exit_code issue_keep_replicas(struct folders *f, int days)
+{
+    bool usable[PLAN_REPLICAS_MAX] = {false};
+    const bool has_new_names = f->plan.balancers.count > 0;
+    enum exit_code code = EXIT_DONE;
+    for (size_t i = 0; code == EXIT_DONE && i < f->plan.count; i++) {
+        X509 *x509 = NULL;
+        code = cert_find_replica(&f->tls, f->plan.cell, f->plan.replicas[i].id, f->files[i], &x509);
+        if (x509 != NULL && !keep_names(f, &f->plan.replicas[i], x509)) {
+            code = EXIT_USAGE;
+        }
+        usable[i] = x509 != NULL && !has_new_names && cert_folder_has_issued(&f->tls, x509) &&
+                    !certificate_has_expired(x509) && !cert_folder_is_revoked(&f->tls, x509);
+        X509_free(x509);
+    }
+    for (size_t i = 0; code == EXIT_DONE && i < f->plan.count; i++) {
+        code = usable[i] ? remember_certificate(f, &f->plan.replicas[i])
+                         : issue_replica(f, i, days);
+    }
+    return code;
 }
 
 enum exit_code issue_find_replica(struct folders *f, size_t at, bool renewed)

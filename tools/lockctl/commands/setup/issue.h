@@ -14,6 +14,10 @@
 enum exit_code issue_replica(struct folders *f, size_t at, int days);
 enum exit_code issue_find_replica(struct folders *f, size_t at, bool renewed);
 
+/* For a cell that was configured by hand: keeps each replica's usable certificate, and issues the
+ * missing ones.  Further hosts in these certificates become names of the plan's balancers. */
+enum exit_code issue_keep_replicas(struct folders *f, int days);
+
 /* Issues the first administrator's certificate if necessary.  A new cell keeps a usable
  * certificate that its administrator has for another cell.  `renew` doesn't bring back an
  * administrator whose certificate was revoked or deleted. */

@@ -101,6 +101,12 @@ const char *plan_address(const struct plan_host *host, int offset,
     return ret_text;
 }
 
+const char *plan_peer(const struct plan_replica *r, char ret_text[PLAN_ADDRESS_SIZE])
+{
+    return r->peer[0] != 0 ? memcpy(ret_text, r->peer, PLAN_ADDRESS_SIZE)
+                           : plan_address(&r->host, PLAN_PEER_OFFSET, ret_text);
+}
+
 const char *plan_folder(const struct plan_host *host, char ret_name[PLAN_ADDRESS_SIZE])
 {
     static const char *const taken[] = {"tls", "admin.env", "cell.json", "settings.json"};
@@ -137,10 +143,22 @@ static bool share_port(const struct plan_host *one, const struct plan_host *othe
            (distance == 0 || distance == PLAN_PEER_OFFSET || distance == PLAN_HTTP_OFFSET);
 }
 
+static bool parse_name(const char *name, struct plan_host *ret_host)
+{
+    *ret_host = (struct plan_host){.port = DEFAULT_PORT};
+    return snprintf(ret_host->name, PLAN_HOST_SIZE, "%s", name) < PLAN_HOST_SIZE &&
+           classify(ret_host);
+}
+
+bool plan_is_host(const char *name)
+{
+    return parse_name(name, &(struct plan_host){.port = 0});
+}
+
 bool plan_add_balancer(const struct lockctl *ctl, struct plan_balancers *list, const char *name)
 {
-    struct plan_host host = {.port = DEFAULT_PORT};
-    if (snprintf(host.name, sizeof host.name, "%s", name) >= PLAN_HOST_SIZE || !classify(&host)) {
+    struct plan_host host;
+    if (!parse_name(name, &host)) {
         usage_error(ctl, "--balancer takes one address or DNS name of up to %d bytes, without a "
                          "port", PLAN_HOST_SIZE - 1);
         return false;
@@ -201,21 +219,37 @@ bool plan_add(struct setup_plan *plan, const struct plan_host *host, bool joins)
     return true;
 }
 
-bool plan_remove(struct setup_plan *plan, const struct plan_host *host,
-                 struct plan_replica *ret_replica)
+struct plan_replica *plan_find(struct setup_plan *plan, const struct plan_host *host)
 {
     char text[PLAN_ADDRESS_SIZE];
     for (size_t i = 0; i < plan->count; i++) {
-        struct plan_replica *r = &plan->replicas[i];
-        if (plan_same_host(&r->host, host)) {
-            *ret_replica = *r;
-            memmove(r, r + 1, (--plan->count - i) * sizeof *r);
-            return true;
+        if (plan_same_host(&plan->replicas[i].host, host)) {
+            return &plan->replicas[i];
         }
     }
     usage_error(plan->ctl, "the cell has no replica at %s; cell.json lists its hosts",
                 plan_address(host, 0, text));
-    return false;
+    return NULL;
+}
+
+size_t plan_count_voters(const struct plan_replica *replicas, size_t count)
+{
+    size_t voters = 0;
+    for (size_t i = 0; i < count; i++) {
+        voters += !replicas[i].read_replica;
+    }
+    return voters;
+}
+
+bool plan_remove(struct setup_plan *plan, const struct plan_host *host,
+                 struct plan_replica *ret_replica)
+{
+    struct plan_replica *r = plan_find(plan, host);
+    if (r != NULL) {
+        *ret_replica = *r;
+        memmove(r, r + 1, (--plan->count - (size_t)(r - plan->replicas)) * sizeof *r);
+    }
+    return r != NULL;
 }
 
 void plan_name_instances(struct setup_plan *plan)
@@ -241,13 +275,15 @@ static bool copy_name(char to[PLAN_NAME_SIZE], const char *name)
 
 static bool read_replica(struct setup_plan *plan, json_t *object, json_int_t last_id)
 {
-    const char *address = NULL, *instance = NULL;
+    const char *address = NULL, *instance = NULL, *peer = "";
     json_int_t id = 0;
-    int joins = 0;
-    json_t *issued = NULL;
+    int joins = 0, is_read_replica = 0;
+    json_t *issued = NULL, *own = NULL;
     struct plan_host host;
-    if (json_unpack(object, "{s:I, s:s, s:s, s:b, s:o}", "id", &id, "host", &address,
-                    "instance", &instance, "joins", &joins, "issued", &issued) != 0 ||
+    if (json_unpack(object, "{s:I, s:s, s:s, s:b, s:o, s?b, s?s, s?o}", "id", &id, "host",
+                    &address, "instance", &instance, "joins", &joins, "issued", &issued,
+                    "read_replica", &is_read_replica, "peer", &peer, "own", &own) != 0 ||
+        (own != NULL && !json_is_object(own)) || strlen(peer) >= PLAN_ADDRESS_SIZE ||
         id <= plan->last_id || id > last_id || !json_is_array(issued) ||
         strlen(instance) >= PLAN_NAME_SIZE || !plan_parse_host(plan->ctl, address, &host) ||
         !plan_add(plan, &host, joins != 0)) {
@@ -255,6 +291,9 @@ static bool read_replica(struct setup_plan *plan, json_t *object, json_int_t las
     }
     struct plan_replica *r = &plan->replicas[plan->count - 1];
     plan->last_id = r->id = (uint16_t)id;
+    r->read_replica = is_read_replica != 0;
+    r->own = json_incref(own);
+    snprintf(r->peer, sizeof r->peer, "%s", peer);
     snprintf(r->instance, sizeof r->instance, "%s", instance);
     return json_array_extend(r->issued, issued) == 0;
 }
@@ -296,9 +335,12 @@ json_t *plan_to_json(const struct setup_plan *plan)
     for (const struct plan_replica *r = plan->replicas; r < plan->replicas + plan->count; r++) {
         char address[PLAN_ADDRESS_SIZE];
         if (json_array_append_new(
-                replicas, json_pack("{s:i, s:s, s:s, s:b, s:O}", "id", r->id, "host",
-                                    plan_address(&r->host, 0, address), "instance", r->instance,
-                                    "joins", r->joins, "issued", r->issued)) != 0) {
+                replicas,
+                json_pack("{s:i, s:s, s:s, s:b, s:b, s:s*, s:O*, s:O}", "id", r->id, "host",
+                          plan_address(&r->host, 0, address), "instance", r->instance, "joins",
+                          r->joins, "read_replica", r->read_replica, "peer",
+                          r->peer[0] != 0 ? r->peer : NULL, "own", r->own, "issued",
+                          r->issued)) != 0) {
             json_decref(replicas);
             return NULL;
         }
@@ -315,9 +357,15 @@ json_t *plan_to_json(const struct setup_plan *plan)
                      "last_id", plan->last_id, "replicas", replicas, "balancers", balancers);
 }
 
+void plan_free_replica(struct plan_replica *r)
+{
+    json_decref(r->issued);
+    json_decref(r->own);
+}
+
 void plan_free(struct setup_plan *plan)
 {
     for (size_t i = 0; i < plan->count; i++) {
-        json_decref(plan->replicas[i].issued);
+        plan_free_replica(&plan->replicas[i]);
     }
 }

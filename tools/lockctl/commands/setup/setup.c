@@ -8,6 +8,8 @@
 #include "tools/lockctl/commands/setup/issue.h"
 
 #include "tools/lockctl/cli/commands.h"
+#include "tools/lockctl/commands/setup/existing.h"
+#include "tools/lockctl/commands/setup/steps.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -21,6 +23,7 @@
 
 struct hosts {
     struct plan_host items[PLAN_REPLICAS_MAX];
+    bool read_replica[PLAN_REPLICAS_MAX];
     size_t count;
 };
 
@@ -28,14 +31,15 @@ struct setup {
     struct lockctl *ctl;
     const char *dir, *admin, *ca_from; /* NULL: not given. */
     int days;                          /* 0: the default. */
-    struct hosts to_add, to_remove;
+    struct hosts to_add, to_remove, to_promote;
     struct plan_balancers balancers;
     bool has_balancers; /* They replace those of the plan. */
-    bool renew, update;
+    bool renew, update, existing;
 
     struct folders folders;
     char tls_dir[PATH_MAX];
     struct plan_replica removed[PLAN_REPLICAS_MAX]; /* In the order of `to_remove`. */
+    struct plan_replica *promoted;                  /* NULL: none. */
     /* The number of founders whose certificates are written. */
     size_t founders;
 };
@@ -72,51 +76,23 @@ static enum exit_code write_folders(struct setup *s, const char *final_path)
     return folders_write(&s->folders, final_path) ? EXIT_DONE : EXIT_OTHER;
 }
 
-static void print_member_changes(const struct setup *s)
+static void print_next_steps(const struct setup *s, bool is_new)
 {
     const struct setup_plan *plan = &s->folders.plan;
-    const struct plan_replica *added = plan->replicas + plan->count - s->to_add.count;
-    for (size_t i = 0; i < s->to_add.count || i < s->to_remove.count; i++) {
-        char address[PLAN_ADDRESS_SIZE];
-        printf("%s  lockctl member %s", i == 0 ? "Change the cell's members:\n" : "",
-               i >= s->to_add.count      ? "remove"
-               : i >= s->to_remove.count ? "add"
-                                         : "replace");
-        if (i < s->to_remove.count) {
-            printf(" %u", s->removed[i].id);
-        }
-        if (i < s->to_add.count) {
-            printf(" %u ", added[i].id);
-            put_shell_word(stdout, plan_address(&added[i].host, PLAN_PEER_OFFSET, address));
-        }
-        putchar('\n');
-    }
-}
-
-static void print_next_steps(const struct setup *s)
-{
-    const struct setup_plan *plan = &s->folders.plan;
-    printf("Copy each folder to its host, and run there as root:\n");
-    for (size_t i = 0; i < plan->count; i++) {
-        char folder[PLAN_ADDRESS_SIZE];
-        printf("  lockd-install %s\n", plan_folder(&plan->replicas[i].host, folder));
-    }
-    printf("Then, here:\n  . ");
-    put_shell_word(stdout, s->dir);
-    printf("%sadmin.env\n  lockctl health\n", s->dir[strlen(s->dir) - 1] == '/' ? "" : "/");
-    if (plan->count % 2 == 0 && (s->founders > 0 || s->to_add.count != s->to_remove.count)) {
-        fflush(stdout);
-        print_error(s->ctl, "warning", "%zu replicas survive no more failures than %zu",
-                    plan->count, plan->count - 1);
-    }
+    const struct plan_change change = {.removed = s->removed,
+                                       .removed_count = s->to_remove.count,
+                                       .added = plan->replicas + plan->count - s->to_add.count,
+                                       .added_count = s->to_add.count,
+                                       .promoted = s->promoted,
+                                       .is_new = is_new};
+    steps_print(plan, &change, s->dir);
 }
 
 /* ---------------------------------------------------------------------- new cell */
 
-static enum exit_code plan_cell(struct setup *s, char **arguments)
+static enum exit_code plan_founders(struct setup *s, char **arguments)
 {
     struct setup_plan *plan = &s->folders.plan;
-    const char *admin = s->admin != NULL ? s->admin : "admin";
     if (arguments[0] == NULL || arguments[1] == NULL) {
         return usage_error(s->ctl, "a new cell needs CELL and at least one HOST");
     }
@@ -131,18 +107,34 @@ static enum exit_code plan_cell(struct setup *s, char **arguments)
         return usage_error(s->ctl, "the cell's name comes first, and can't be an address or "
                                    "\"local\", or begin with . or -");
     }
-    if (!cert_is_principal(admin) || strcmp(admin, "root") == 0 || strcmp(admin, "*") == 0) {
-        return usage_error(s->ctl, "--admin takes 1 to 64 printable characters without spaces, # "
-                                   "and /, but not root or *");
-    }
     snprintf(plan->cell, sizeof plan->cell, "%s", arguments[0]);
-    snprintf(plan->admin, sizeof plan->admin, "%s", admin);
-    plan->balancers = s->balancers;
     for (char **text = arguments + 1; *text != NULL; text++) {
         if (!plan_parse_host(s->ctl, *text, &host) ||
             !plan_add(plan, &host, /* joins= */ false)) {
             return EXIT_USAGE;
         }
+    }
+    return EXIT_DONE;
+}
+
+static enum exit_code plan_cell(struct setup *s, char **arguments)
+{
+    struct setup_plan *plan = &s->folders.plan;
+    const char *admin = s->admin != NULL ? s->admin : "admin";
+    if (!cert_is_principal(admin) || strcmp(admin, "root") == 0 || strcmp(admin, "*") == 0) {
+        return usage_error(s->ctl, "--admin takes 1 to 64 printable characters without spaces, # "
+                                   "and /, but not root or *");
+    }
+    if (s->existing && s->ca_from == NULL) {
+        return usage_error(s->ctl, "--existing needs --ca-from, the folder of lockctl cert with "
+                                   "the cell's CA");
+    }
+    snprintf(plan->admin, sizeof plan->admin, "%s", s->existing && s->admin == NULL ? "" : admin);
+    plan->balancers = s->balancers;
+    const enum exit_code code =
+        s->existing ? existing_read(&s->folders, arguments) : plan_founders(s, arguments);
+    if (code != EXIT_DONE) {
+        return code;
     }
     uint64_t id = 0;
     if (getentropy(&id, sizeof id) != 0) {
@@ -164,11 +156,11 @@ static enum exit_code load_shared_ca(struct setup *s)
     if (!cert_folder_load(&f->tls) || !cert_folder_load_lists(&f->tls)) {
         return EXIT_OTHER;
     }
-    for (size_t i = 0; i < f->plan.count; i++) {
+    for (size_t i = 0; !s->existing && i < f->plan.count; i++) {
         if (issue_is_id_used(&s->folders, f->plan.replicas[i].id)) {
             print_error(s->ctl, s->ca_from,
                         "this CA already has certificates for a cell named %s; choose a different "
-                        "name",
+                        "name, or see --existing if you have configured that cell by hand",
                         f->plan.cell);
             return EXIT_CONFLICT;
         }
@@ -192,7 +184,10 @@ static enum exit_code fill(struct setup *s, const char *final_path)
         code = cert_issue_ca(&f->tls, /* days= */ 0);
     }
     code = code != EXIT_DONE ? code : issue_admin(f, s->days, /* renew= */ false);
-    while (code == EXIT_DONE && s->founders < f->plan.count) {
+    if (code == EXIT_DONE && s->existing) {
+        code = issue_keep_replicas(f, s->days);
+    }
+    while (code == EXIT_DONE && !s->existing && s->founders < f->plan.count) {
         code = issue_replica(f, s->founders, s->days);
         s->founders += code == EXIT_DONE;
     }
@@ -274,14 +269,19 @@ static enum exit_code create(struct setup *s, char **arguments)
         printf("%s contains the cell %s: its CA, the administrator %s, and a folder for each "
                "host\n",
                s->dir, s->folders.plan.cell, s->folders.plan.admin);
-        print_next_steps(s);
+        print_next_steps(s, /* is_new= */ true);
     } else if (made) {
         (void)rmdir(final_path);
     }
     return code;
 }
 
-/* ----------------------------------------------------------------- existing cell */
+/* ----------------------------------------------------------------------- changes */
+
+static bool issues_certificates(const struct setup *s)
+{
+    return s->renew || s->to_add.count + s->to_promote.count > 0;
+}
 
 static enum exit_code load(struct setup *s)
 {
@@ -302,7 +302,7 @@ static enum exit_code load(struct setup *s)
         return EXIT_OTHER;
     }
     issue_name_ca(&s->folders, ca);
-    if ((s->renew || s->to_add.count > 0) && strcmp(ca, f->plan.ca) != 0) {
+    if (issues_certificates(s) && strcmp(ca, f->plan.ca) != 0) {
         print_error(s->ctl, s->dir,
                     "the hosts don't trust the new CA yet; first use --update, and install the "
                     "folders on all of them");
@@ -331,16 +331,36 @@ static enum exit_code change_plan(struct setup *s)
         if (!plan_add(plan, &s->to_add.items[i], /* joins= */ true)) {
             return EXIT_USAGE;
         }
+        struct plan_replica *added = &plan->replicas[plan->count - 1];
+        added->read_replica =
+            s->to_add.read_replica[i] || (i < s->to_remove.count && s->removed[i].read_replica);
         /* A replacement on the same host reuses the old instance, so lockd-install makes sure
          * that the old store is gone. */
         for (size_t k = 0; k < s->to_remove.count; k++) {
-            if (plan_same_host(&s->removed[k].host, &s->to_add.items[i])) {
-                memcpy(plan->replicas[plan->count - 1].instance, s->removed[k].instance,
-                       PLAN_NAME_SIZE);
+            if (plan_same_host(&s->removed[k].host, &added->host)) {
+                memcpy(added->instance, s->removed[k].instance, PLAN_NAME_SIZE);
             }
         }
     }
-    return plan->count > 0 ? EXIT_DONE : usage_error(s->ctl, "a cell needs at least one host");
+    if (s->to_promote.count > 0) {
+        s->promoted = plan_find(plan, &s->to_promote.items[0]);
+        if (s->promoted == NULL) {
+            return EXIT_USAGE;
+        }
+        s->promoted->read_replica = false;
+    }
+    if (plan->count == 0) {
+        return usage_error(s->ctl, "a cell needs at least one host");
+    }
+    return plan_count_voters(plan->replicas, plan->count) > 0
+               ? EXIT_DONE
+               : usage_error(s->ctl, "a cell needs a voter; if you have recovered it from a read "
+                                     "replica, add --promote HOST");
+}
+
+static bool is_renewed(const struct setup *s, size_t at)
+{
+    return s->renew || s->promoted == &s->folders.plan.replicas[at];
 }
 
 static enum exit_code change(struct setup *s)
@@ -352,15 +372,15 @@ static enum exit_code change(struct setup *s)
     code = code != EXIT_DONE || realpath(s->dir, final_path) != NULL ? code : fail(s, s->dir);
     const size_t count = s->folders.plan.count, kept = count - s->to_add.count;
     for (size_t i = 0; code == EXIT_DONE && i < kept; i++) {
-        code = issue_find_replica(&s->folders, i, s->renew);
+        code = issue_find_replica(&s->folders, i, is_renewed(s, i));
     }
     if (code != EXIT_DONE) {
         return code;
     }
     block_signals();
     code = s->renew ? issue_admin(&s->folders, s->days, /* renew= */ true) : EXIT_DONE;
-    for (size_t i = s->renew ? 0 : kept; code == EXIT_DONE && i < count; i++) {
-        code = issue_replica(&s->folders, i, s->days);
+    for (size_t i = 0; code == EXIT_DONE && i < count; i++) {
+        code = i >= kept || is_renewed(s, i) ? issue_replica(&s->folders, i, s->days) : EXIT_DONE;
     }
     if (code != EXIT_DONE || !issue_revoke(&s->folders, s->removed, s->to_remove.count)) {
         return code != EXIT_DONE ? code : EXIT_OTHER;
@@ -374,8 +394,7 @@ static enum exit_code change(struct setup *s)
         return EXIT_OTHER;
     }
     printf("the folders in %s are up to date\n", s->dir);
-    print_member_changes(s);
-    print_next_steps(s);
+    print_next_steps(s, /* is_new= */ false);
     return EXIT_DONE;
 }
 
@@ -389,6 +408,12 @@ static bool take_host(const struct option_input *in)
         return false;
     }
     return plan_parse_host(in->ctl, in->argument, &hosts->items[hosts->count++]);
+}
+
+static bool take_read_replica(const struct option_input *in)
+{
+    struct hosts *hosts = in->target;
+    return take_host(in) && (hosts->read_replica[hosts->count - 1] = true);
 }
 
 static bool take_balancer(const struct option_input *in)
@@ -411,8 +436,12 @@ static const struct option_row setup_options[] = {
      .excludes = {"--add", "--remove", "--renew", "--update"},
      .help = "share the CA in the folder OTHER, which setup or cert has written; the cells of "
              "a group must share a CA"},
+    {"existing", SETS_FLAG(struct setup, existing),
+     .excludes = {"--add", "--remove", "--renew", "--update"},
+     .help = "take over a cell with TLS that you have configured by hand; each CONFIG is a copy "
+             "of one replica's configuration"},
     {"balancer", .argument = "NAME", .take = take_balancer, .rank = 1,
-     .help = "make all replicas' certificates, also later ones, valid for this name or address of "
+     .help = "make all voters' certificates, also later ones, valid for this name or address of "
              "a load balancer; may be repeated. With --renew, the names replace the cell's "
              "earlier ones, and an empty NAME leaves none"},
     {"days", .argument = "N", SETS_NUMBER(struct setup, days), .min = 1, .max = CERT_DAYS_MAX,
@@ -420,11 +449,16 @@ static const struct option_row setup_options[] = {
     {"add", .argument = "HOST", .take = take_host, .offset = offsetof(struct setup, to_add),
      .help = "write the folder of a replica that joins under an unused id, and print the "
              "member command that admits it; may be repeated"},
+    {"add-read-replica", .argument = "HOST", .take = take_read_replica,
+     .offset = offsetof(struct setup, to_add), .rank = 1,
+     .help = "like --add, but for a read replica, which gets a read-only certificate"},
+    {"promote", .argument = "HOST", .take = take_host, .offset = offsetof(struct setup, to_promote),
+     .help = "give the host's read replica a voter's certificate, and print the member command"},
     {"remove", .argument = "HOST", .take = take_host,
      .offset = offsetof(struct setup, to_remove),
      .help = "revoke all certificates of the host's replica, delete its folder, and print the "
              "member command; may be repeated. Together with --add, of the same host or "
-             "another, it replaces the replica"},
+             "another, it replaces the replica by one of the same kind"},
     {"renew", SETS_FLAG(struct setup, renew),
      .help = "renew the certificates of all replicas, and the first administrator's unless it "
              "was revoked"},
@@ -438,17 +472,19 @@ static enum exit_code run(struct setup *s, int argc, char **argv)
     if (!parse_options(s->ctl, argc, argv, s)) {
         return EXIT_USAGE;
     }
-    if (!s->renew && !s->update && s->to_add.count + s->to_remove.count == 0) {
+    if (!issues_certificates(s) && !s->update && s->to_remove.count == 0) {
         return create(s, argv + optind);
     }
-    if (optind < argc || s->admin != NULL || s->ca_from != NULL) {
+    if (optind < argc || s->admin != NULL || s->ca_from != NULL || s->existing) {
         return usage_error(s->ctl,
-                           "CELL, HOST, --admin and --ca-from are for a new cell; name an "
-                           "existing one with --dir, and repeat --add or --remove for "
-                           "each host");
+                           "CELL, HOST, --admin and --ca-from are for a new cell's folder; name an "
+                           "existing one with --dir, and repeat --add or --remove for each host");
     }
-    if (s->days > 0 && !s->renew && s->to_add.count == 0) {
-        return usage_error(s->ctl, "--days is only for a new cell, --add or --renew");
+    if (s->to_promote.count > 1) {
+        return usage_error(s->ctl, "promote one read replica at a time");
+    }
+    if (s->days > 0 && !issues_certificates(s)) {
+        return usage_error(s->ctl, "--days is only for a new cell, --add, --promote or --renew");
     }
     if (s->has_balancers && !s->renew) {
         return usage_error(s->ctl, "--balancer needs new certificates, so also give --renew");
@@ -462,7 +498,7 @@ static enum exit_code cmd_setup(struct lockctl *ctl, int argc, char **argv)
     s.folders.tls.dir = s.tls_dir;
     const enum exit_code code = run(&s, argc, argv);
     for (size_t i = 0; i < s.to_remove.count; i++) {
-        json_decref(s.removed[i].issued);
+        plan_free_replica(&s.removed[i]);
     }
     json_decref(s.folders.settings);
     plan_free(&s.folders.plan);
@@ -476,7 +512,9 @@ const struct command setup_command = {
     .driver = DRIVER_NONE,
     .options = setup_options,
     .forms = {{.operands = "CELL HOST[:PORT]..."},
+              {.operands = "--existing --ca-from OTHER CONFIG..."},
               {.operands = "[--remove HOST]... [--add HOST]..."},
+              {.operands = "--add-read-replica HOST | --promote HOST"},
               {.operands = "--renew"},
               {.operands = "--update"}},
     .summary = "Write all files of a secured cell, with a folder for each host.",
