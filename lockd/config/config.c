@@ -150,6 +150,20 @@ static bool read_peers(const struct source *source, const json_t *peers, struct 
                          config->replica);
 }
 
+/* A failover breaks the connections of ZooKeeper's clients, which makes some of them exit.  With
+ * ZooKeeper, they survive a stall of three seconds.  A firm lease would also delay the failover
+ * after a crash, so it stays short. */
+static void tolerate_stalls(const json_t *root, struct config *config)
+{
+    enum { ZOOKEEPER_STALL_MS = 3400 };
+    if (json_object_get(root, "master_lease_ms") == NULL && !config->lease_reads) {
+        config->master_lease_ms = ZOOKEEPER_STALL_MS;
+    }
+    if (json_object_get(root, "disk_stall_ms") == NULL) {
+        config->disk_stall_ms = ZOOKEEPER_STALL_MS;
+    }
+}
+
 static bool check_relations(const struct source *source, const struct config *config)
 {
     if (config->master_lease_ms <= 2 * config->heartbeat_ms) {
@@ -251,6 +265,9 @@ bool config_parse(const char *path, const char *text, size_t size, struct config
     good = good && config_read_zookeeper(&source, json_object_get(root, "zookeeper"), &config);
     good = good && config_read_limits(&source, json_object_get(root, "limits"), &config);
     good = good && set_local_socket(&source, json_object_get(root, "local_socket"), &config);
+    if (good && config.zookeeper.listen[0] != '\0') {
+        tolerate_stalls(root, &config);
+    }
     good = good && check_relations(&source, &config);
     json_decref(root);
     if (good) {
