@@ -46,8 +46,9 @@ static void print_cell(const struct wire_status *status)
         printf("survives   %" PRIu64 " more failure%s\n", status->survives,
                status->survives == 1 ? "" : "s");
     }
-    printf("state      revision %" PRIu64 ", %" PRIu64 " nodes, %" PRIu64 " bytes\n",
+    printf("state      revision %" PRIu64 ", %" PRIu64 " nodes, %" PRIu64 " bytes",
            status->revision, status->nodes, status->content_bytes);
+    end_with_znodes(status->znodes);
     printf("sessions   %" PRIu64 ", %" PRIu64 " locks held, %" PRIu64 " awaited, %" PRIu64
            " in lock-delay, %" PRIu64 " ephemerals open\n",
            status->sessions, status->locks_held, status->locks_waiting, status->locks_delayed,

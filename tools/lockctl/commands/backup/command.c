@@ -158,14 +158,19 @@ static void print_summary(const struct lockctl *ctl, const char *file,
     if (ctl->output == OUTPUT_JSON) {
         printf("{\"cell\":\"%s\",\"cell_id\":\"%s\",\"slot\":%" PRIu64 ",\"revision\":%" PRIu64
                ",\"made_ms\":%" PRIu64 ",\"nodes\":%" PRIu64 ",\"file_bytes\":%" PRIu64
-               ",\"maybe_old\":%s}\n",
+               ",\"maybe_old\":%s",
                s->head.cell, s->head.cell_id, s->head.slot, s->revision, s->head.made_ms,
                s->nodes, s->file_bytes, s->head.maybe_old ? "true" : "false");
+        if (s->znodes > 0) {
+            printf(",\"znodes\":%" PRIu64, s->znodes);
+        }
+        puts("}");
     } else {
         printf("%s is intact: the cell %s as of revision %" PRIu64 ", made %s, %" PRIu64
-               " nodes, %" PRIu64 " bytes\n",
+               " nodes, %" PRIu64 " bytes",
                shown_name(file, "standard input"), s->head.cell, s->revision, made, s->nodes,
                s->file_bytes);
+        end_with_znodes(s->znodes);
     }
     if (s->head.maybe_old) {
         print_error(ctl, /* name= */ NULL,

@@ -5,6 +5,7 @@
 #include "tools/lockctl/commands/backup/file_check.h"
 
 #include "lease/lease.h"
+#include "lease/znode/znode.h"
 #include "lockd/store/backup.h"
 #include "tools/lockctl/commands/backup/file_seal.h"
 
@@ -129,6 +130,7 @@ static enum backup_verdict judge(const struct backup_input *input, struct lease_
     }
     ret_summary->revision = lease_position(l).revision;
     ret_summary->nodes = lease_counts(l).nodes;
+    ret_summary->znodes = znode_counts(l).created;
     ret_summary->file_bytes = input->size;
     ret_summary->group_backup = backup_input_group_id(input);
     backup_describe_group(l, &ret_summary->group);

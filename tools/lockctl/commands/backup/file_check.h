@@ -24,7 +24,7 @@ enum backup_verdict {
 struct backup_summary {
     struct store_backup head;
     uint64_t revision;
-    uint64_t nodes;
+    uint64_t nodes, znodes;
     uint64_t file_bytes;
     uint64_t group_backup; /* The id of the group backup to which the file belongs; 0: none. */
     struct backup_group group;

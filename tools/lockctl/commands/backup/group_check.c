@@ -19,7 +19,7 @@
 struct checked {
     struct backup_summary first;
     bool has[GROUP_CELLS_MAX]; /* By the index in the map. */
-    uint64_t nodes, file_bytes;
+    uint64_t nodes, znodes, file_bytes;
 };
 
 static int is_backup(const struct dirent *entry)
@@ -57,6 +57,7 @@ static enum exit_code check_file(const struct lockctl *ctl, const char *folder, 
         all->has[i] = all->has[i] || strcmp(file.group.cells[i], file.head.cell) == 0;
     }
     all->nodes += file.nodes;
+    all->znodes += file.znodes;
     all->file_bytes += file.file_bytes;
     return EXIT_DONE;
 }
@@ -69,9 +70,10 @@ static void print_intact(const struct lockctl *ctl, const char *path, const stru
     snprintf(id, sizeof id, "%016" PRIx64, all->first.group_backup);
     if (ctl->output != OUTPUT_JSON) {
         printf("%s is intact: the group %s, epoch %" PRIu64 ", %" PRIu32 " %s, made %s, %" PRIu64
-               " nodes, %" PRIu64 " bytes\n",
+               " nodes, %" PRIu64 " bytes",
                path, group->name, group->epoch, group->count, group->count == 1 ? "cell" : "cells",
                made, all->nodes, all->file_bytes);
+        end_with_znodes(all->znodes);
         return;
     }
     json_require_memory();
@@ -81,6 +83,9 @@ static void print_intact(const struct lockctl *ctl, const char *path, const stru
     set_bytes(object, "id", id, strlen(id));
     set_number(object, "made_ms", all->first.head.made_ms);
     set_number(object, "nodes", all->nodes);
+    if (all->znodes > 0) {
+        set_number(object, "znodes", all->znodes);
+    }
     set_number(object, "file_bytes", all->file_bytes);
     for (uint32_t i = 0; i < group->count; i++) {
         json_array_append_new(cells, json_pack("{s:s}", "cell", group->cells[i]));

@@ -20,6 +20,9 @@
 #include <unistd.h>
 
 #define AUTH_VARIABLE "LOCKD_ZOOKEEPER_AUTH"
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
+#define BLANKS " \t"
+#define BETWEEN_HOSTS ",\r\n" BLANKS
 
 enum {
     HOST_MAX = 256,
@@ -244,10 +247,10 @@ static bool try_host(struct source *s, struct tls_context *tls)
 /* Takes the first host of `*hosts`, which is NULL after the last one.  False: it is malformed. */
 static bool take_host(struct source *s, const char **hosts)
 {
-    const char *text = *hosts;
-    const size_t size = strcspn(text, ",");
+    const char *text = *hosts + strspn(*hosts, BETWEEN_HOSTS);
+    const size_t size = strcspn(text, BETWEEN_HOSTS);
     const struct host_port parts = host_port_split(text, size);
-    *hosts = text[size] == ',' ? text + size + 1 : NULL;
+    *hosts = text[size + strspn(text + size, BETWEEN_HOSTS)] != '\0' ? text + size : NULL;
     snprintf(s->address, sizeof s->address, "%.*s%s", (int)min_of(size, HOST_MAX), text,
              parts.host_end == size ? ":2181" : "");
     return size < HOST_MAX && parts.host_size > 0 && host_port_is_printable(parts, "/@") &&
@@ -255,8 +258,15 @@ static bool take_host(struct source *s, const char **hosts)
            host_port_copy_host(parts, s->host, sizeof s->host);
 }
 
+static size_t size_of_mark(const char *text)
+{
+    const size_t size = strlen(BYTE_ORDER_MARK);
+    return strncmp(text, BYTE_ORDER_MARK, size) == 0 ? size : 0;
+}
+
 static enum exit_code find_host(struct source *s, const char *hosts, struct tls_context *tls)
 {
+    hosts += size_of_mark(hosts);
     for (const char *rest = hosts; rest != NULL;) {
         if (!take_host(s, &rest)) {
             return usage_error(s->ctl, "HOSTS must be HOST[:PORT],... without a path");
@@ -294,32 +304,59 @@ static enum exit_code read_credentials(const struct lockctl *ctl, const char *pa
     if (size >= AUTH_MAX) {
         return usage_error(ctl, "the credentials for the source exceed 16 KiB");
     }
+    if (memchr(ret_lines, '\0', size) != NULL) {
+        return usage_error(ctl, "the file of --source-auth seems to be UTF-16; save it as UTF-8");
+    }
     ret_lines[size] = '\0';
     return EXIT_DONE;
 }
 
+static bool send_secret(struct source *s, const char *line)
+{
+    const struct bytes scheme = ZK_TEXT("digest"), secret = bytes_of(line, strlen(line));
+    struct source_reply reply;
+    struct writer w = queue_packet(s, 5 * sizeof(uint32_t) + scheme.size + secret.size);
+    write_u32(&w, (uint32_t)XID_AUTH);
+    write_u32(&w, ZK_AUTH);
+    write_u32(&w, 0);
+    write_bytes(&w, scheme);
+    write_bytes(&w, secret);
+    if (!next_reply(s, (uint32_t)XID_AUTH, &reply) || reply.error != ZK_OK) {
+        print_error(s->ctl, s->address, "authentication by digest has failed: %s",
+                    s->trouble != NULL ? s->trouble : zk_error_name(reply.error));
+        return false;
+    }
+    return true;
+}
+
+/* Returns the precision with which "%.*s" prints the text without its trailing blanks. */
+static int trimmed_size(const char *text, size_t size)
+{
+    while (size > 0 && strchr(BLANKS, text[size - 1]) != NULL) {
+        size--;
+    }
+    return (int)size;
+}
+
+/* A blank may be stray or a part of a password, so such a line is sent in both forms.  ZooKeeper
+ * accepts any password. */
 static enum exit_code authenticate(struct source *s, char *lines)
 {
-    static const char byte_order_mark[] = "\xef\xbb\xbf";
-    const size_t mark_size = sizeof byte_order_mark - 1;
-    lines += strncmp(lines, byte_order_mark, mark_size) == 0 ? mark_size : 0;
-    for (char *rest, *line = strtok_r(lines, "\r\n", &rest); line != NULL;
+    char trimmed[AUTH_MAX];
+    for (char *rest, *line = strtok_r(lines + size_of_mark(lines), "\r\n", &rest); line != NULL;
          line = strtok_r(NULL, "\r\n", &rest)) {
-        const struct bytes scheme = ZK_TEXT("digest"), secret = bytes_of(line, strlen(line));
-        struct source_reply reply;
-        if (strchr(line, ':') == NULL) {
+        const char *user = line + strspn(line, BLANKS), *colon = strchr(user, ':');
+        if (*user == '\0') {
+            continue;
+        }
+        if (colon == NULL) {
             return usage_error(s->ctl, "each line of --source-auth or " AUTH_VARIABLE
                                        " must be USER:PASSWORD");
         }
-        struct writer w = queue_packet(s, 5 * sizeof(uint32_t) + scheme.size + secret.size);
-        write_u32(&w, (uint32_t)XID_AUTH);
-        write_u32(&w, ZK_AUTH);
-        write_u32(&w, 0);
-        write_bytes(&w, scheme);
-        write_bytes(&w, secret);
-        if (!next_reply(s, (uint32_t)XID_AUTH, &reply) || reply.error != ZK_OK) {
-            print_error(s->ctl, s->address, "authentication by digest has failed: %s",
-                        s->trouble != NULL ? s->trouble : zk_error_name(reply.error));
+        const char *password = colon + 1 + strspn(colon + 1, BLANKS);
+        snprintf(trimmed, sizeof trimmed, "%.*s:%.*s", trimmed_size(user, (size_t)(colon - user)),
+                 user, trimmed_size(password, strlen(password)), password);
+        if (!send_secret(s, trimmed) || (strcmp(trimmed, line) != 0 && !send_secret(s, line))) {
             return EXIT_DENIED;
         }
     }
