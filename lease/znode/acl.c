@@ -46,7 +46,8 @@ static void decode_identities(struct bytes encoded, struct identities *ret_own)
     for (struct reader r = reader_over(encoded);
          read_left(&r) > 0 && ret_own->count < ZNODE_IDENTITIES_MAX; ret_own->count++) {
         const struct zk_id own = zk_read_id(&r);
-        ret_own->ids[ret_own->count] = own;
+        const bool is_alias = bytes_equal(own.scheme, ZNODE_X509_ALIAS);
+        ret_own->ids[ret_own->count] = is_alias ? (struct zk_id){ZK_TEXT("x509"), own.id} : own;
         ret_own->hashes[ret_own->count] = hash64(own.id.data, own.id.size);
         ret_own->address = bytes_equal(own.scheme, ZK_TEXT("ip")) ? own.id : ret_own->address;
         ret_own->is_super = ret_own->is_super || bytes_equal(own.scheme, ZK_TEXT("super"));

@@ -123,9 +123,12 @@ static void write_identities(struct bytes identities, struct writer *w)
     const size_t count_at = w->size;
     uint32_t count = 0;
     write_u32(w, 0);
-    for (struct reader r = reader_over(identities); read_left(&r) > 0; count++) {
+    for (struct reader r = reader_over(identities); read_left(&r) > 0;) {
         const struct zk_id own = zk_read_id(&r);
-        zk_write_id(w, (struct zk_id){own.scheme, user_of(own)});
+        if (!bytes_equal(own.scheme, ZNODE_X509_ALIAS)) {
+            zk_write_id(w, (struct zk_id){own.scheme, user_of(own)});
+            count++;
+        }
     }
     set_count(w, count_at, count);
 }

@@ -38,6 +38,10 @@ enum {
 /* The encoded identity that has all rights. */
 #define ZNODE_SUPER ZK_TEXT("\0\0\0\5super\0\0\0\0")
 
+/* The scheme of a second spelling of a client's x509 identity, from format level 14 on.  It matches
+ * x509 entries of ACLs, and is never shown or stored. */
+#define ZNODE_X509_ALIAS ZK_TEXT("x509-alias")
+
 enum znode_kind { ZNODE_PERSISTENT, ZNODE_EPHEMERAL, ZNODE_CONTAINER, ZNODE_TTL };
 
 /* The requests of a LEASE_CMD_ZNODE without a session. */
@@ -66,6 +70,10 @@ struct znode_observer {
 void znode_observe(struct lease_state *l, const struct znode_observer *observer);
 
 /* All zero if the cell has no tree. */
+/* From format level 14 on, this packet raises the timeout of its session, and has no reply:
+ * u32 0 | i32 ZK_CONNECT | u32 timeout in ms. */
+enum { ZNODE_RAISE_SIZE = 12 };
+
 struct znode_counts {
     int64_t zxid; /* Of the last change. */
     uint64_t znodes;

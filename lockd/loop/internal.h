@@ -177,7 +177,7 @@ void loop_reply(struct loop *l, uint64_t client, uint64_t tag, struct wire_reply
  * build without LOCKD_ZOOKEEPER calls neither. */
 void loop_on_packet(void *context, uint64_t now_ms, uint64_t client,
                     const struct conn_packet *packet);
-void loop_send_packets(struct loop *l, uint64_t now_ms, const struct zookeeper_output *out);
+void loop_send_packets(struct loop *l, const struct zookeeper_output *out);
 void loop_forget_words(struct loop *l, uint64_t client); /* Its connection has ended. */
 
 /* Call loop_poll_for() with each batch that goes to the writer. */

@@ -128,7 +128,7 @@ void loop_act(struct loop *l, uint64_t now_ms, const struct service_output *out)
         reply(l, now_ms, &out->replies[i]);
     }
     if (LOCKD_ZOOKEEPER && out->zookeeper != NULL) {
-        loop_send_packets(l, now_ms, out->zookeeper);
+        loop_send_packets(l, out->zookeeper);
     }
     loop_revoke(l, out);
     loop_log(l, now_ms, out);

@@ -343,20 +343,6 @@ bool tls_stream_name(const struct tls_stream *stream, size_t at, char ret_name[T
     return tls_certificate_name(tls_peer_certificate(stream), at, ret_name);
 }
 
-void tls_stream_subject(const struct tls_stream *stream, char *ret_subject, size_t size)
-{
-    const unsigned long flags = XN_FLAG_RFC2253 & ~(unsigned long)ASN1_STRFLGS_ESC_MSB;
-    const X509 *certificate = tls_peer_certificate(stream);
-    BIO *text = certificate == NULL ? NULL : BIO_new(BIO_s_mem());
-    const int length =
-        text == NULL ? 0 : X509_NAME_print_ex(text, X509_get_subject_name(certificate), 0, flags);
-    const bool fits =
-        length > 0 && (size_t)length < size && BIO_read(text, ret_subject, length) == length;
-    ret_subject[fits ? length : 0] = '\0';
-    BIO_free(text);
-    forget_errors();
-}
-
 const char *tls_stream_names(const struct tls_stream *stream, char ret_names[TLS_NAMES_MAX])
 {
     return tls_certificate_names(tls_peer_certificate(stream), ret_names);

@@ -272,9 +272,12 @@ bool tls_stream_is_read_only(const struct tls_stream *stream, char ret_uri[TLS_N
  * Returns false if there are no more names. */
 bool tls_stream_name(const struct tls_stream *stream, size_t at, char ret_name[TLS_NAME_MAX]);
 
+enum tls_spelling { TLS_AS_JAVA, TLS_AS_OPENSSL, TLS_SPELLINGS };
+
 /* Writes the subject of the other side's certificate as in RFC 2253, with UTF-8 unescaped.  It is
  * "" if there is no certificate, or if `size` bytes are too few. */
-void tls_stream_subject(const struct tls_stream *stream, char *ret_subject, size_t size);
+void tls_stream_subject(const struct tls_stream *stream, enum tls_spelling spelling,
+                        char *ret_subject, size_t size);
 
 struct tls_verdict {
     const char *refusal; /* A constant that gives the reason; NULL: the certificate is accepted. */

@@ -134,7 +134,8 @@ enum conn_packet_kind { CONN_WORD, CONN_HELLO, CONN_REQUEST };
 /* What a ZooKeeper client's connection shows about it. */
 struct conn_peer {
     char address[ADDRESS_MAX];
-    char subject[CONN_SUBJECT_MAX]; /* Of its certificate; "": it has none that fits. */
+    /* Of its certificate; "": it has none that fits. */
+    char subject[TLS_SPELLINGS][CONN_SUBJECT_MAX];
 };
 
 /* A packet of a ZooKeeper client, without its length, or a four-letter word. */

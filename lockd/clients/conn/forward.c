@@ -162,10 +162,13 @@ static void fail(struct conn_forward *f, uint64_t now_ms)
     struct conns *all = c->all;
     const bool is_refused = f->error != WIRE_OK && f->error != WIRE_UNAVAILABLE;
     explain_failure(f, &all->master.view);
-    if (all->master.view.master != 0 && !all->master.view.stopping) {
-        const bool logged = recent_was_logged(&all->refused, now_ms, "forward", f->detail);
+    if (c->zookeeper || (all->master.view.master != 0 && !all->master.view.stopping)) {
+        const bool logged = recent_was_logged(&all->refused, now_ms, c->principal, f->detail);
+        char from[ADDRESS_MAX];
+        conn_address(c, from);
         trace_event(logged ? TRACE_DEBUG : TRACE_WARN, "client.not_forwarded",
-                    trace_text("principal", c->principal), trace_text("reason", f->detail));
+                    trace_text("principal", c->principal), trace_text("reason", f->detail),
+                    trace_text("from", from));
     }
     c->use = CONN_PARSES;
     /* The client has no other way to learn the reason.  No follower answers a ZooKeeper client. */

@@ -22,8 +22,8 @@ static void describe_peer(const struct conn *c, struct conn_peer *ret_peer)
     const struct tls_stream *certificate = conn_certificate(c, c->port);
     *ret_peer = (struct conn_peer){.address = ""};
     conn_address(c, ret_peer->address);
-    if (certificate != NULL) {
-        tls_stream_subject(certificate, ret_peer->subject, sizeof ret_peer->subject);
+    for (enum tls_spelling as = 0; certificate != NULL && as < TLS_SPELLINGS; as++) {
+        tls_stream_subject(certificate, as, ret_peer->subject[as], CONN_SUBJECT_MAX);
     }
 }
 

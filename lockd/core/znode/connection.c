@@ -66,7 +66,9 @@ void zk_close(struct service *s, struct zk_connection *c, const char *reason)
 
 void zk_refuse(struct service *s, struct zk_connection *c, const char *reason)
 {
-    c->output.is_notable = c->output.is_notable || c->state != ZK_CLOSED;
+    if (c->state != ZK_CLOSED) {
+        c->output.refused = c->address;
+    }
     zk_close(s, c, reason);
 }
 
@@ -281,6 +283,9 @@ static void move_output(struct service *s, struct zk_connection *c)
     struct zookeeper *z = s->zookeeper;
     z->sends = table_grow(s, z->sends, z->output.sends_count, &z->sends_capacity,
                           (size_t)z->output.sends_count + 1, sizeof *z->sends);
+    if (c->output.refused != NULL) { /* The connection is freed before the output is read. */
+        c->output.refused = memcpy(keep_bytes(s, sizeof c->address), c->address, sizeof c->address);
+    }
     z->sends[z->output.sends_count++] = c->output;
     z->buffered -= c->output.capacity;
     c->output = (struct zookeeper_send){.client = c->client};

@@ -192,9 +192,12 @@ static enum progress answer(struct service *s, struct zk_connection *c,
     const struct zookeeper_answer answered = {.tag = request->tag, .type = q->type, .error = error};
     zk_reply_end(s, c, &w, answered, request->packet.size);
     if (error == ZK_AUTH_FAILED) {
-        zk_close(s, c, "its authentication has failed");
+        zk_refuse(s, c,
+                  q->type == ZK_SASL
+                      ? "it uses SASL, which lockd lacks; set zookeeper.sasl.client=false"
+                      : "its authentication has an unknown scheme, or is one too many");
     } else if (error == ZK_UNIMPLEMENTED) {
-        zk_close(s, c, "it has sent a request of an unknown type");
+        zk_refuse(s, c, "it has sent a request of an unknown type");
     }
     c->not_before_ms = 0;
     return ANSWERED;
@@ -273,7 +276,7 @@ void zookeeper_request(struct service *s, uint64_t now_ms, const struct zookeepe
         return;
     }
     if (request->packet.size < REQUEST_HEAD) { /* A reply would have no xid. */
-        zk_close(s, c, "it has sent a packet without a header");
+        zk_refuse(s, c, "it has sent a packet without a header");
         return;
     }
     zk_renew_if_due(s, c);

@@ -124,7 +124,7 @@ static void answer_hello(struct service *s, struct zk_connection *c)
         .tag = c->hello_tag, .type = ZK_CONNECT, .error = lives ? ZK_OK : ZK_SESSION_EXPIRED};
     zk_reply_end(s, c, &w, answer, c->hello_size);
     if (!lives) {
-        zk_close(s, c, "its session has expired");
+        zk_refuse(s, c, "its session has expired, is from another cell, or has another password");
     }
     zk_make_ready(s, c);
 }
@@ -139,6 +139,25 @@ static void resume_if_settled(struct service *s, struct zk_connection *c)
     }
 }
 
+static uint32_t negotiate_timeout(const struct zk_connect *hello)
+{
+    const uint64_t wanted_ms = hello->timeout_ms < 0 ? 0 : (uint64_t)hello->timeout_ms;
+    return (uint32_t)min_of(max_of(wanted_ms, ZOOKEEPER_TIMEOUT_MS_MIN), ZOOKEEPER_TIMEOUT_MS_MAX);
+}
+
+/* A later master waits only for the session's stored timeout, so the log must have a longer one
+ * before the client does.  Returns false if the command can't be queued. */
+static bool raise_timeout(struct service *s, struct zk_connection *c)
+{
+    uint8_t packet[ZNODE_RAISE_SIZE];
+    struct writer w = writer_over(packet, sizeof packet);
+    write_u32(&w, 0);
+    write_u32(&w, (uint32_t)ZK_CONNECT);
+    write_u32(&w, c->timeout_ms);
+    struct lease_command command = {.type = LEASE_CMD_ZNODE, .packet = bytes_of(packet, w.size)};
+    return s->level >= PAXOS_LEVEL_STEPS && zk_queue_command(s, c, &command);
+}
+
 /* A session that is missing now stays so, because a client learns its id only when it is open. */
 static void resume_session(struct service *s, struct zk_connection *c,
                            const struct zk_connect *hello)
@@ -150,8 +169,11 @@ static void resume_session(struct service *s, struct zk_connection *c,
         bytes_equal(session.principal, ZNODE_PRINCIPAL) &&
         lease_session_has_secret(s->state, hello->session, hello->password)) {
         memcpy(c->password, hello->password.data, ZK_PASSWORD_SIZE);
-        c->timeout_ms = session.lease_ms;
+        c->timeout_ms = negotiate_timeout(hello);
         join_session(s, c, hello->session);
+        if (c->timeout_ms > session.lease_ms && !raise_timeout(s, c)) {
+            c->timeout_ms = session.lease_ms;
+        }
     }
     zk_request_round(s, c);
 }
@@ -181,10 +203,8 @@ static void open_session(struct service *s, struct zk_connection *c, const struc
         zk_refuse(s, c, refusal);
         return;
     }
-    const uint64_t wanted_ms = hello->timeout_ms < 0 ? 0 : (uint64_t)hello->timeout_ms;
     c->state = ZK_OPENING;
-    c->timeout_ms =
-        (uint32_t)min_of(max_of(wanted_ms, ZOOKEEPER_TIMEOUT_MS_MIN), ZOOKEEPER_TIMEOUT_MS_MAX);
+    c->timeout_ms = negotiate_timeout(hello);
     c->confirmed_ms = s->now_ms; /* The command proves that before the first reply. */
     memcpy(c->password, offer->password, ZK_PASSWORD_SIZE);
     join_session(s, c, offer->session);
@@ -216,9 +236,9 @@ void zookeeper_connect(struct service *s, uint64_t now_ms, const struct zookeepe
     struct writer address = writer_over((uint8_t *)c->address, sizeof c->address - 1);
     write_raw(&address, offer->address.data, offer->address.size);
     if (!decoded || !zk_add_identities(s, c, request->proven)) {
-        zk_close(s, c, "its handshake is malformed");
+        zk_refuse(s, c, "its handshake is malformed");
     } else if (s->epoch == 0 || s->closing || s->awaits_lists) {
-        zk_close(s, c, "this replica doesn't serve as the master");
+        zk_refuse(s, c, "this replica doesn't serve as the master");
     } else if (zk_gate_refusal(s) != NULL) {
         zk_refuse(s, c, zk_gate_refusal(s));
     } else if (hello.session == 0) {
@@ -285,7 +305,7 @@ void zk_ask_rounds(struct service *s)
         } else if (c->session != NULL && !c->holds_lease) {
             c->holds_lease = keeper_keepalive_read(s->keeper, c->session->id);
             if (!c->holds_lease) {
-                zk_close(s, c, "its session is expiring");
+                zk_refuse(s, c, "its session is expiring");
             }
         }
     }

@@ -143,7 +143,7 @@ static void close_unless_serving(struct service *s)
     const char *refusal = zk_gate_refusal(s);
     if (refusal != NULL) {
         LIST_FOR_EACH(c, &s->zookeeper->all, struct zk_connection, all_at) {
-            zk_close(s, c, refusal);
+            zk_refuse(s, c, refusal);
         }
     }
 }

@@ -66,7 +66,8 @@ struct zookeeper_send {
     /* Not NULL: close the connection after these packets.  The reason is a constant.  The core
      * ignores the client from now on. */
     const char *closed;
-    bool is_notable; /* An operator should see the reason. */
+    /* Not NULL: the client is refused, so an operator should see the reason and this address. */
+    const char *refused;
 };
 
 /* A request whose result is decided, for metrics and the audit log. */

@@ -18,7 +18,22 @@ static struct bytes text_of(const char *text)
     return bytes_of(text, strlen(text));
 }
 
-struct bytes zookeeper_prove_peer(const struct conn_peer *peer,
+/* Release 0.4.0 stored subjects in OpenSSL's spelling, so that is the client's too.  Replicas of
+ * that release know no aliases. */
+static void prove_subject(const struct conn_peer *peer, bool knows_aliases, struct writer *w)
+{
+    const char *own = peer->subject[TLS_AS_JAVA], *former = peer->subject[TLS_AS_OPENSSL];
+    if (*own != '\0') {
+        zk_write_id(w, (struct zk_id){ZK_TEXT("x509"), text_of(own)});
+    }
+    if (*former != '\0' && strcmp(own, former) != 0) {
+        const bool is_alias = knows_aliases && *own != '\0';
+        zk_write_id(w, (struct zk_id){is_alias ? ZNODE_X509_ALIAS : ZK_TEXT("x509"),
+                                      text_of(former)});
+    }
+}
+
+struct bytes zookeeper_prove_peer(const struct conn_peer *peer, bool knows_aliases,
                                   uint8_t space[ZNODE_IDENTITIES_BYTES])
 {
     static const char mapped[] = "::ffff:"; /* An IPv4 client of an IPv6 socket. */
@@ -31,9 +46,7 @@ struct bytes zookeeper_prove_peer(const struct conn_peer *peer,
         zk_write_id(&w, (struct zk_id){ZK_TEXT("ip"),
                                        text_of(is_mapped ? host + sizeof mapped - 1 : host)});
     }
-    if (peer->subject[0] != '\0') {
-        zk_write_id(&w, (struct zk_id){ZK_TEXT("x509"), text_of(peer->subject)});
-    }
+    prove_subject(peer, knows_aliases, &w);
     return bytes_of(space, w.size);
 }
 

@@ -14,7 +14,7 @@
 #include "lockd/loop/internal.h"
 
 /* Both return the `proven` of a struct zookeeper_request, which they write to `space`. */
-struct bytes zookeeper_prove_peer(const struct conn_peer *peer,
+struct bytes zookeeper_prove_peer(const struct conn_peer *peer, bool knows_aliases,
                                   uint8_t space[ZNODE_IDENTITIES_BYTES]);
 struct bytes zookeeper_prove_auth(const struct config *config, const struct zk_request *auth,
                                   uint8_t space[ZNODE_IDENTITIES_BYTES]);
@@ -57,5 +57,8 @@ uint64_t word_count_watchers(const struct word_call *call); /* Connections that 
 
 /* Logs the request if the trace mask selects it. */
 void zookeeper_trace(const struct loop *l, const struct zookeeper_answer *answer);
+
+/* Logs a refusal, but the same one of the same host only once a minute. */
+void zookeeper_log_refusal(struct loop *l, const char *from, const char *reason);
 
 #endif

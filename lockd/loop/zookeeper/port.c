@@ -11,6 +11,16 @@
 #include <string.h>
 #include <sys/random.h>
 
+void zookeeper_log_refusal(struct loop *l, const char *from, const char *reason)
+{
+    char host[ADDRESS_MAX] = "";
+    uint16_t port = 0; /* A different one each time. */
+    (void)address_split(from, host, &port);
+    const bool logged = recent_was_logged(&l->zookeeper_refusals, l->polled_ms, host, reason);
+    trace_event(logged ? TRACE_DEBUG : TRACE_WARN, "client.refused", trace_text("from", from),
+                trace_text("principal", CONFIG_ZOOKEEPER_PRINCIPAL), trace_text("reason", reason));
+}
+
 /* ------------------------------------------------------------------- words */
 
 /* Sends the answer, or its next piece if it is unfinished. */
@@ -44,6 +54,7 @@ static void take_word(struct loop *l, uint64_t client, const struct conn_packet 
         const struct conn_output output = {
             .bytes = ZK_TEXT("Too many four-letter words are waiting; try again later.\n"),
             .closed = "too many words are waiting"};
+        zookeeper_log_refusal(l, packet->peer->address, output.closed);
         clients_send_packets(l->clients, client, &output);
         return;
     }
@@ -58,7 +69,7 @@ static void take_word(struct loop *l, uint64_t client, const struct conn_packet 
 static void serve_first_word(struct loop *l, struct loop_words *words)
 {
     const struct loop_word *word = &words->ring[words->first];
-    struct conn_peer peer = {.subject = ""};
+    struct conn_peer peer = {.address = ""};
     memcpy(peer.address, word->address, sizeof peer.address);
     const struct conn_packet packet = {
         .kind = CONN_WORD, .bytes = bytes_of(word->letters, sizeof word->letters), .peer = &peer};
@@ -127,7 +138,8 @@ static void take_hello(struct loop *l, uint64_t now_ms, struct zookeeper_request
                              &(struct conn_output){.closed = "there are no random numbers"});
         return;
     }
-    request.proven = zookeeper_prove_peer(peer, proven);
+    const bool knows_aliases = l->master.members.level >= PAXOS_LEVEL_STEPS;
+    request.proven = zookeeper_prove_peer(peer, knows_aliases, proven);
     zookeeper_connect(l->service, now_ms, &request, &offer);
 }
 
@@ -166,14 +178,7 @@ void loop_on_packet(void *context, uint64_t now_ms, uint64_t client,
 
 /* ------------------------------------------------------------------ output */
 
-static void log_refusal(struct loop *l, uint64_t now_ms, const char *reason)
-{
-    const bool logged = recent_was_logged(&l->zookeeper_refusals, now_ms, "zookeeper", reason);
-    trace_event(logged ? TRACE_DEBUG : TRACE_WARN, "client.refused",
-                trace_text("principal", CONFIG_ZOOKEEPER_PRINCIPAL), trace_text("reason", reason));
-}
-
-void loop_send_packets(struct loop *l, uint64_t now_ms, const struct zookeeper_output *out)
+void loop_send_packets(struct loop *l, const struct zookeeper_output *out)
 {
     loop_log_limit(CONFIG_ZOOKEEPER_PRINCIPAL, &out->limit, "delayed_before");
     meter_zk_events(&l->meter, out->events);
@@ -196,8 +201,8 @@ void loop_send_packets(struct loop *l, uint64_t now_ms, const struct zookeeper_o
                                            .answered_bytes = send->answered_bytes,
                                            .continues = send->continues,
                                            .closed = send->closed};
-        if (send->is_notable) {
-            log_refusal(l, now_ms, send->closed);
+        if (send->refused != NULL) {
+            zookeeper_log_refusal(l, send->refused, send->closed);
         }
         clients_send_packets(l->clients, send->client, &output);
     }

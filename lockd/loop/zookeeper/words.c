@@ -8,6 +8,7 @@
  */
 #include "lockd/loop/zookeeper/internal.h"
 
+#include "lease/session_shares.h"
 #include "lockd/os/clock.h"
 #include "lockd/os/process.h"
 #include "lockd/os/trace.h"
@@ -87,12 +88,50 @@ static void answer_stat(const struct word_call *call)
     print_figures(call);
 }
 
+static void print_figure(const struct word_call *call, const char *name, uint64_t value)
+{
+    word_print(call, "zk_%s\t%" PRIu64 "\n", name, value);
+}
+
+/* "followers" is the name that ZooKeeper before 3.6 has for "learners".  Its "quorum_size" is the
+ * number of voters, and not a majority of them. */
+static void print_ensemble(const struct word_call *call)
+{
+    const struct loop *l = call->l;
+    struct paxos_status status;
+    uint64_t voters = 0, synced = 0, observers = 0, joining = 0;
+    paxos_status(service_paxos(l->service), l->polled_ms, &status);
+    for (uint32_t i = 0; i < status.members->count; i++) {
+        const struct paxos_member *m = &status.members->member[i];
+        voters += !m->learner;
+        for (const struct paxos_peer_status *p = status.peers;
+             p < status.peers + status.peers_count; p++) {
+            if (p->id == m->id && m->id != l->config->replica && p->received_ms != 0 &&
+                l->polled_ms <= p->received_ms + l->config->master_lease_ms) {
+                ++*(m->read_replica ? &observers : m->learner ? &joining : &synced);
+            }
+        }
+    }
+    print_figure(call, "quorum_size", voters);
+    word_print(call, "zk_peer_state\t%s - broadcast\n",
+               l->master.view.serving ? "leading" : "following");
+    if (l->master.view.serving) {
+        print_figure(call, "followers", synced + observers + joining);
+        print_figure(call, "learners", synced + observers + joining);
+        print_figure(call, "synced_followers", synced);
+        print_figure(call, "synced_non_voting_followers", joining);
+        print_figure(call, "synced_observers", observers);
+        print_figure(call, "pending_syncs", 0);
+    }
+}
+
 static void answer_mntr(const struct word_call *call)
 {
     const struct loop *l = call->l;
     const struct meter_zk_period *t = &l->meter.zookeeper.period;
     const struct znode_counts tree = znode_counts(service_state(l->service));
     const struct zookeeper_counts served = zookeeper_counts(l->service);
+    const struct shares *sessions = lease_session_shares(service_state(l->service));
     struct process process;
     process_read(&process);
     const struct {
@@ -112,11 +151,16 @@ static void answer_mntr(const struct word_call *call)
         {"open_file_descriptor_count", process.descriptors},
         {"max_file_descriptor_count", process.descriptors_max},
         {"uptime", clock_boottime_ms() - l->started_ms},
+        {"global_sessions", share_amount(share_find(sessions, &sessions->whole, ZNODE_PRINCIPAL))},
+        {"local_sessions", 0},
     };
     word_print(call, "zk_version\t" VERSION "\nzk_server_state\t%s\nzk_avg_latency\t%.4f\n",
                mode(l), average_ms(t));
     for (size_t i = 0; i < sizeof figures / sizeof figures[0]; i++) {
-        word_print(call, "zk_%s\t%" PRIu64 "\n", figures[i].name, figures[i].value);
+        print_figure(call, figures[i].name, figures[i].value);
+    }
+    if (l->master.members.count > 1) {
+        print_ensemble(call);
     }
 }
 
@@ -277,12 +321,14 @@ void zookeeper_answer_word(const struct word_call *call)
     if (found == NULL) {
         word_print(call, "%.4s is not a word that lockd answers; lockd.conf(5) lists them.\n",
                    letters);
+        zookeeper_log_refusal(call->l, call->packet->peer->address, "its word is unknown");
     } else if ((found->traits & OPTIONAL) != 0 && !l->config->zookeeper.all_words) {
         /* Exporters look for the first sentence. */
         word_print(call,
                    "%.4s is not executed because it is not in the whitelist. To enable it, set "
                    "\"all_words\": true in \"zookeeper\" of lockd.conf.\n",
                    letters);
+        zookeeper_log_refusal(call->l, call->packet->peer->address, "its word needs all_words");
     } else if ((found->traits & NEEDS_MASTER) != 0 && !is_serving(l) &&
                !call->answer->is_unfinished) {
         word_print(call, "This ZooKeeper instance is not currently serving requests\n");

@@ -145,7 +145,10 @@ static void dial(struct zoo *z, struct zoo_client *c)
     struct writer w = writer_over(packet, sizeof packet);
     write_u32(&w, 0);
     write_u64(&w, (uint64_t)c->zxid);
-    write_u32(&w, c->timeout_ms);
+    /* Every third client alternates between the extremes, and so renegotiates its timeout. */
+    write_u32(&w, c->index % 3 != 2                         ? c->timeout_ms
+                  : c->timeout_ms == ZOOKEEPER_TIMEOUT_MS_MIN ? ZOO_TIMEOUT_MS_MAX
+                                                              : ZOOKEEPER_TIMEOUT_MS_MIN);
     write_u64(&w, c->session);
     write_bytes(&w, bytes_of(c->password, sizeof c->password));
     c->connection = zoo_dial(z, c);
@@ -185,7 +188,8 @@ void zoo_client_disconnect(struct zoo *z, struct zoo_client *c, const char *reas
 
 static void receive_handshake(struct zoo *z, struct zoo_client *c, struct reader *r)
 {
-    (void)read_u64(r);
+    (void)read_u32(r);
+    const uint32_t timeout_ms = read_u32(r);
     const uint64_t session = read_u64(r);
     if (session == 0) {
         forget_session(c);
@@ -193,6 +197,7 @@ static void receive_handshake(struct zoo *z, struct zoo_client *c, struct reader
         return;
     }
     c->session = session;
+    c->timeout_ms = timeout_ms;
     memcpy(c->password, read_bytes(r).data, sizeof c->password);
     c->is_connected = true;
     c->sent_us = z->world.now_us;

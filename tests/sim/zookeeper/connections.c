@@ -111,7 +111,8 @@ void zoo_on_output(struct world *w, struct replica *r, const struct zookeeper_ou
         if (send->closed != NULL) {
             world_trace(w, r->index + 1, "close", "connection %u: %s", connection, send->closed);
             sometimes_if(send->answered > 0 && send->packets.size == 0, zk_reply_dropped);
-            sometimes_if(lease_closed_ms(z->state) != 0 && send->is_notable, zk_session_refused);
+            sometimes_if(lease_closed_ms(z->state) != 0 && send->refused != NULL,
+                         zk_session_refused);
             close_at_replica(z, connection);
         }
     }
