@@ -497,6 +497,17 @@ void paxos_set_shortages(struct paxos *p, unsigned shortages)
 
 /* ------------------------------------------------------------------ reports */
 
+/* A voter forgets a silent master when it campaigns, which a learner never does.  A learner may be
+ * far away, so it waits longer. */
+static paxos_id known_master(const struct paxos *p, uint64_t now_ms)
+{
+    enum { LEARNER_PATIENCE_MS = 2500 };
+    return p->role == PAXOS_FOLLOWER && p->hard.members.member[p->self].learner &&
+                   now_ms > p->lease_until_ms + LEARNER_PATIENCE_MS
+               ? 0
+               : p->followed.id;
+}
+
 void paxos_status(const struct paxos *p, uint64_t now_ms, struct paxos_status *ret_status)
 {
     const bool leads = p->role == PAXOS_MASTER || p->role == PAXOS_PREPARER;
@@ -505,7 +516,7 @@ void paxos_status(const struct paxos *p, uint64_t now_ms, struct paxos_status *r
         .role = p->role,
         .serving = p->serving && !p->retiring,
         .handing_over = p->retiring,
-        .master = p->followed.id,
+        .master = known_master(p, now_ms),
         .ballot = ballot,
         .promised = p->hard.promised,
         .epoch = paxos_epoch(ballot),

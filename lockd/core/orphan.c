@@ -25,7 +25,7 @@ static void note_evidence(struct service *s, enum service_orphan_cause cause, pa
     }
 }
 
-/* A read replica names its last master forever, even if that is only a candidate by now. */
+/* The replica that a read replica names as the master may be only a candidate by now. */
 static bool is_from_master(const struct service *s, const struct paxos_message *m)
 {
     return m->from == s->master && m->cell == s->cell_id &&

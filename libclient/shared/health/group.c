@@ -32,7 +32,7 @@ static bool counts(struct judgement *j, struct health_doubt *doubt, bool present
 static bool is_other_cell(const struct health_cell *cell)
 {
     return cell->status != NULL && !health_is(cell->status->cell_id, cell->id) &&
-           !health_is(cell->status->cell_id, "0000000000000000");
+           !health_is(cell->status->cell_id, HEALTH_NO_CELL_ID);
 }
 
 /* Counts the other masters' links to `cell` that are in this state. */

@@ -14,6 +14,7 @@ enum {
     SILENT_MS = 3000,     /* Members send several messages a second. */
     NOT_COUNTED_MS = 500, /* The default master lease: `survives` leaves out members that have
                            * been silent for longer. */
+    STALLED_MS = 900,     /* A master that has been silent for this long doesn't serve. */
     BEHIND_SLOTS = 1000,
     DISK_MS = 500,
     /* A coordinator gives up after 2 s, and a fail-over takes about one more. */
@@ -21,6 +22,8 @@ enum {
     /* An announced move waits for the next KeepAlive of each holder. */
     ANNOUNCED_MS = 30000,
 };
+
+#define HEALTH_NO_CELL_ID "0000000000000000" /* Until a replica has joined a cell that serves. */
 
 /* Starts a result: sets the verdict and the summary, and clears the findings. */
 __attribute__((format(printf, 3, 4))) void

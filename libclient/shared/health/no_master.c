@@ -15,6 +15,7 @@
 struct evidence {
     uint32_t answered; /* Replicas, each counted once. */
     uint32_t forming;  /* Replicas of a new cell that has never served. */
+    uint32_t intact;   /* Voters that have answered, and still have their store. */
     uint32_t voters;   /* Voters in the longest list of members. */
     uint32_t voters_answered;
     bool has_route; /* To any endpoint. */
@@ -45,15 +46,21 @@ static bool is_voter(const struct wire_status *status)
     return false;
 }
 
-/* A voter stops naming a silent master when its lease ends, but a read replica never does. */
-static bool follows_master(const struct wire_status *status)
+/* How long ago the replica had a message from the master that it names. */
+static uint64_t silence_ms(const struct wire_status *status)
 {
     for (uint32_t i = 0; i < status->members_count; i++) {
         if (status->members[i].id == status->master) {
-            return is_voter(status) || status->members[i].heard_ms_ago < SILENT_MS;
+            return status->members[i].heard_ms_ago;
         }
     }
-    return status->master != 0;
+    return 0;
+}
+
+/* A read replica of release 0.4.0 names its last master forever. */
+static bool follows_master(const struct wire_status *status)
+{
+    return status->master != 0 && (is_voter(status) || silence_ms(status) < SILENT_MS);
 }
 
 /* Whether the endpoint is the port of a replica that has answered at its local socket. */
@@ -89,7 +96,8 @@ static struct evidence gather(const struct health_answer *answers, size_t count)
         }
         const uint32_t voters = (uint32_t)health_count_voters(status);
         e.answered++;
-        e.forming += wire_is_forming(status);
+        e.forming += wire_is_forming(status) || health_is(status->cell_id, HEALTH_NO_CELL_ID);
+        e.intact += is_voter(status) && !wire_is_forming(status) && !status->stateless;
         e.voters = voters > e.voters ? voters : e.voters;
         e.voters_answered += is_voter(status);
         if (follows_master(status) && !has_answered(status->master, answers, count)) {
@@ -112,7 +120,12 @@ static const char *advice_of(const struct health_answer *answer)
 
 static void judge(struct health *h, const struct evidence *e, const struct health_answer *first)
 {
-    if (e->follower != NULL) {
+    if (e->follower != NULL && e->refusal == NULL && silence_ms(e->follower) >= STALLED_MS) {
+        health_begin(h, HEALTH_UNKNOWN,
+                     "the master, replica %" PRIu64 ", has been silent for %.1f s, and is replaced "
+                     "when its lease ends; ask again in a few seconds",
+                     e->follower->master, (double)silence_ms(e->follower) / 1000);
+    } else if (e->follower != NULL) {
         const struct wire_text address = e->follower->master_address;
         health_begin(h, HEALTH_UNKNOWN,
                      "replica %" PRIu64 " follows a master, replica %" PRIu64
@@ -141,6 +154,11 @@ static void judge(struct health *h, const struct evidence *e, const struct healt
         health_begin(h, HEALTH_DOWN,
                      "the cell is new, and serves once all its replicas run; if they all run, "
                      "their logs show why they refuse or can't reach each other");
+    } else if (2 * e->intact > e->voters) {
+        health_begin(h, HEALTH_DOWN,
+                     "no master serves, although a majority of the voters is running; if that "
+                     "lasts longer than an election, start any replica that is down, and look in "
+                     "the logs for why they can't reach each other");
     } else {
         health_begin(h, HEALTH_DOWN,
                      "no master serves, so a majority isn't connected, or an election is under "

@@ -313,14 +313,18 @@ static bool doubts_member(const struct cell_status *s, uint64_t silent_ms)
     return false;
 }
 
-/* The same for a master that a follower names. */
+/* The same for a master that a follower names.  Also true if all members answer, because they may
+ * have just started, and be about to elect their first master. */
 static bool doubts_master(const struct cell_status *s, uint64_t silent_ms)
 {
+    uint32_t answered = 0;
     for (size_t i = 0; i < s->count; i++) {
         const struct wire_status *status = s->views[i].answered ? s->views[i].status : NULL;
         const struct wire_member *m =
             status != NULL ? cell_status_member(status, status->master) : NULL;
-        if (m != NULL && m->heard_ms_ago >= silent_ms) {
+        answered += status != NULL && !s->views[i].duplicate;
+        if ((m != NULL && m->heard_ms_ago >= silent_ms) ||
+            (status != NULL && answered == status->members_count)) {
             return true;
         }
     }

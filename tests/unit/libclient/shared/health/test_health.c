@@ -415,7 +415,7 @@ static const struct {
      {ANSWER(1, .status = &alone[0]), ANSWER(2, .status = &following),
       ANSWER(3, .trouble = "c")},
      HEALTH_DOWN,
-     "only if the disks of a majority are gone",
+     "although a majority of the voters is running",
      {"1: answers, as candidate", "2: answers, as follower", "0: e3: c"}},
     {"one voter has no master, and the others don't answer",
      NULL,
