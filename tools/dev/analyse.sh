@@ -67,7 +67,8 @@ scripts() {
         grep -vxFf "$root/tools/dev/analyse_older")
     mapfile -t typed < <(git -C "$root" ls-files 'libclient/python/*.py' 'tools/conformance/*.py' \
         'docs/reference/man/man3/*.py' 'tools/lockctl/*.py' 'tools/dev/check_manual.py' \
-        'tools/dev/site_hooks.py' 'tools/dev/gate/*.py' 'tools/dev/released_python.py')
+        'tools/dev/site_hooks.py' 'tools/dev/gate/*.py' 'tools/dev/released_python.py' \
+        'tools/dev/check_advice.py')
     cd "$root" || return 1
     # E402: tests add the path of the harness before they import it.
     lint '*.py' flake8 --isolated --max-line-length 100 --extend-ignore E402 "${python[@]}" ||
