@@ -189,6 +189,7 @@ struct lockd_observer {
     struct call *call;         /* The read under way; NULL: none. */
     bool lacks_read;           /* A read is needed, but memory ran out. */
     bool watching;             /* `watch` has begun. */
+    bool has_failed;           /* It has reported an error, so it reports nothing else. */
     uint64_t read_revision;    /* Of the last read, which includes all events up to it. */
     uint64_t event_revision;   /* Of the newest event. */
     uint64_t holder_token;     /* Of the current exclusive holder; 0: none. */
@@ -291,6 +292,10 @@ void engine_set_trouble(struct engine *e, const char *why);
 void engine_note_trouble(struct engine *e, const char *why);
 /* The same if the cell refuses what the client goes on trying, or can't do without. */
 void engine_note_refusal(struct engine *e, const struct wire_reply *reply);
+
+#define ENGINE_ONLY_GIVEN                                                                      \
+    "another cell of the group stores this name, but this client is restricted to the "        \
+    "endpoints that it was given; lift the restriction, or give it that cell's endpoints"
 /* Record the newest state that an answer, or an event, has shown. */
 void engine_note_position(struct engine *e, const struct position *position);
 void engine_note_revision(struct engine *e, uint64_t revision);

@@ -233,12 +233,18 @@ static bool report_final_error(struct lockd_observer *o, const struct wire_reply
 {
     const bool is_final = reply->error == WIRE_BAD_NAME || reply->error == WIRE_DENIED ||
                           reply->error == WIRE_INVALID_PARAMS || reply->error == WIRE_TOO_LARGE;
-    if (!is_final || o->watching) {
+    const bool is_stranded = reply->error == WIRE_MOVED; /* The client may not follow the name. */
+    if (!is_stranded && (!is_final || o->watching)) {
         return false;
     }
+    if (is_stranded) {
+        engine_set_trouble(o->engine, ENGINE_ONLY_GIVEN);
+    }
     drop_next(o);
-    return set_next(o, leader_new(error_rc(reply->error), /* revision= */ 0,
-                                  /* token= */ 0, (struct wire_text){.data = NULL}));
+    const enum lockd_rc rc = is_stranded ? LOCKD_E_UNAVAILABLE : error_rc(reply->error);
+    o->has_failed = set_next(
+        o, leader_new(rc, /* revision= */ 0, /* token= */ 0, (struct wire_text){.data = NULL}));
+    return o->has_failed;
 }
 
 static void on_read(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
@@ -347,6 +353,9 @@ static void on_change(struct lockd_observer *o, const struct wire_event *event)
 
 bool observer_event(struct lockd_observer *o, const struct wire_event *event)
 {
+    if (o->has_failed) {
+        return true;
+    }
     if (event->change == WIRE_GRANTED) {
         o->granted = event->token;
     } else if (event->change == WIRE_WRITTEN) {

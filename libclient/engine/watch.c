@@ -386,8 +386,14 @@ bool watch_settle(struct lockd_watch *w, uint64_t revision)
         return false;
     }
     w->source = w->engine;
-    w->left_source = false;
+    w->left_source = w->is_stranded = false;
     return true;
+}
+
+void watch_strand(struct lockd_watch *w)
+{
+    const struct wire_event gap = {.change = WIRE_GAP, .revision = w->received_revision};
+    w->is_stranded = w->is_stranded || (!w->missed && receive(w, &gap));
 }
 
 void watches_cell_replaced(struct engine *e)

@@ -43,6 +43,7 @@ struct lockd_watch {
     bool was_set;
     bool moved;            /* While SETTING: the cell has sent the event `moved`. */
     bool left_source;      /* The name has left the cell of `source`, or that was replaced. */
+    bool is_stranded;      /* A gap has reported that the client may not follow the name. */
     uint32_t redirects;    /* Events `moved` since the watch was last set. */
     /* The engine whose cell has sent the events so far; NULL: none has yet. */
     struct engine *source;
@@ -127,6 +128,10 @@ static inline bool watch_owes_gap(const struct lockd_watch *w)
  * gap, if one is owed.  Returns false if the queue has no room for the gap, so the watch must
  * be set again later. */
 bool watch_settle(struct lockd_watch *w, uint64_t revision);
+
+/* The name is in a cell to which the client may not connect.  Reports a gap, once, so that the
+ * program reads the name and gets the reason. */
+void watch_strand(struct lockd_watch *w);
 
 /* ---------------------------------------------------------- group/watch_follow.c */
 

@@ -197,9 +197,7 @@ static void try_later(struct call *c, uint64_t now_ms, const struct wire_reply *
  * the endpoints that the program gave it. */
 static void refuse_to_leave(struct call *c, uint64_t now_ms)
 {
-    static const char why[] = "another cell of the group stores this name, but this client is "
-                              "restricted to the endpoints that it was given; lift the "
-                              "restriction, or give it that cell's endpoints";
+    static const char why[] = ENGINE_ONLY_GIVEN;
     const struct wire_reply reply = {.method = c->request.method,
                                      .error = WIRE_MOVED,
                                      .message = {.data = why, .size = sizeof why - 1}};

@@ -79,6 +79,9 @@ static void on_refused(struct call *c, uint64_t now_ms, enum lockd_rc rc,
     }
     if (w->answer != NULL) {
         answer_detail(w->answer, reply->message);
+    } else if (reply->error == WIRE_MOVED && w->wanted) {
+        engine_set_trouble(w->engine, ENGINE_ONLY_GIVEN);
+        watch_strand(w);
     }
     call_end(c, now_ms, rc);
 }

@@ -5,11 +5,13 @@ the root and on names in another cell."""
 from __future__ import annotations
 
 import concurrent.futures
+import subprocess
 from typing import Any
 
 from harness.cell import Cell
 from harness.group import Group
 from harness.outcome import fails, ok
+from harness.programs import ENVIRONMENT, LOCKCTL
 from harness.protection import ADMIN
 from harness.rpc import Connection, RpcError
 from harness.tap import case, main, wait_for
@@ -125,6 +127,33 @@ def _() -> None:
         assert "of 5 nodes" in ok(group["east"].master().lockctl("quota", far))
         group.ctl("rm", "-r", far)
         assert group.ctl("ls").split() == ["acl", near]
+
+
+@case("a watcher that may not follow its name to another cell is told so")
+def _():
+    with Group("east", "west") as group:
+        group.form()
+        group.ctl("mkdir", "web")
+        group.ctl("group", "move", "web", "east")
+        watch, observe = (
+            subprocess.Popen([LOCKCTL, "--endpoints", group.endpoints, "--only-given", *command],
+                             stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=ENVIRONMENT)
+            for command in (("watch", "--verbose", "-r", "web"), ("observe", "web/leader")))
+        assert b'"token":null' in observe.stdout.readline()
+        assert any(b"watching from" in line for line in watch.stderr)
+        group.ctl("group", "move", "web", "west")
+        assert b'"kind":"gap"' in watch.stdout.readline()
+        assert b"restricted to the endpoints" in next(
+            line for line in watch.stderr if b"no more events" in line)
+        errors = observe.communicate()[1]
+        assert observe.returncode == 69 and b"restricted to the endpoints" in errors, errors
+
+        group.ctl("group", "move", "web", "east")
+        assert b'"kind":"gap"' in watch.stdout.readline()
+        group.ctl("put", "web/a", "1")
+        assert b'"kind":"created"' in watch.stdout.readline()
+        watch.kill()
+        watch.communicate()
 
 
 main()
