@@ -104,6 +104,7 @@ struct loop {
     struct loop_files *files;
     struct routes *routes;                  /* NULL: it has sent nothing to another cell. */
     bool logged_waiting;                    /* See loop_log_waiting(). */
+    bool logged_voters_key; /* That this read replica has one. */
     struct routes *map_routes;              /* NULL: it has read no other cell's map. */
     struct steward *steward;                /* NULL: the cell is in no group. */
     struct routes *steward_routes;          /* NULL: the steward calls no other cell. */

@@ -89,24 +89,29 @@ static bool is_read_only(const struct loop *l)
     return l->files->peers != NULL && tls_context_is_read_only(tls_source_context(l->files->peers));
 }
 
-/* Warns of a certificate that doesn't fit the replica's role. */
-static void add_role(struct warning_list *list, const struct loop *l)
+/* Warns of a certificate that doesn't fit the replica's role.  A read replica may need a voter's
+ * certificate to forward clients, so that is only logged. */
+static void add_role(struct warning_list *list, struct loop *l)
 {
     struct paxos_status status;
+    const char *address = l->addresses[0].address;
+    char advice[LOOP_WARNING_MAX];
     paxos_status(service_paxos(l->service), l->polled_ms, &status);
     if (is_read_only(l) && !status.read_replica && status.members->number > 0) {
         add(list,
             "it has a read-only certificate, but isn't a read replica, so other replicas and cells "
             "refuse it; run lockctl setup --promote %s and deliver its folder, or give it a "
             "certificate from lockctl cert replica",
-            l->addresses[0].address);
+            address);
     } else if (status.read_replica && l->files->peers != NULL && !is_read_only(l) &&
-               !lease_has_no_acls(service_state(l->service))) {
-        add(list,
-            "it is a read replica with a voter's certificate, whose key can act as any client; "
-            "unless it must forward clients or will be promoted, replace it: lockctl setup "
-            "--remove %s --add-read-replica %s",
-            l->addresses[0].address, l->addresses[0].address);
+               !l->logged_voters_key) {
+        snprintf(advice, sizeof advice,
+                 "this read replica has a voter's certificate, whose key can act as any client; "
+                 "unless it must forward clients or will be promoted, replace it: lockctl setup "
+                 "--remove %s --add-read-replica %s",
+                 address, address);
+        trace_event(TRACE_WARN, "tls.warning", trace_text("warning", advice));
+        l->logged_voters_key = true;
     }
 }
 
