@@ -223,14 +223,23 @@ check_right_machine() {
     done
 }
 
+# Whether a hand-made configuration is for the folder's replica.
+is_own_config() {
+    [ -e "$config" ] && [ "$(data_dir "$config")" = "$store" ] &&
+        tr -d ' \t\r\n' <"$config" | grep -F "\"cell\":\"$cell\"" |
+        grep -q "\"replica\":${replica}[,}]"
+}
+
 # This machine has no files of this replica.
 check_place_is_free() {
     if [ -n "$existing" ] && has_store "$store"; then
-        [ -e "$config" ] && [ "$(data_dir "$config")" = "$store" ] ||
-            die "$config should be the configuration of the replica in $store. Move it there," \
-                "and run it as $unit; or repeat lockctl setup --existing with each file named" \
-                "as on its host"
-    elif [ -e "$config" ]; then
+        is_own_config ||
+            die "$config isn't the configuration of replica $replica, whose store is $store. Is" \
+                "this the right machine? If so, move that configuration there, and run it as" \
+                "$unit; or repeat lockctl setup --existing with each file named as on its host"
+        return
+    fi
+    if [ -e "$config" ]; then
         if has_store "$(data_dir "$config")" || is_active; then
             die "$config belongs to a different replica, and $folder is for $endpoint. Is this" \
                 "the right machine? Only if the other replica is no longer a member, stop it" \
