@@ -53,7 +53,7 @@ slow_process_tests = [
   'forward_identity', 'forward_random', 'group_backup', 'forwarded_clients', 'steward',
   'group_health', 'group_moves', 'console', 'console_group', 'zookeeper_cell', 'one_address',
   'twophase', 'files', 'acl_copies', 'cache', 'audit', 'znode_commands', 'openrpc', 'access',
-  'budgets',
+  'budgets', 'read_only', 'zookeeper_habits',
   'sync', 'ending', 'operators', 'ephemeral_library', 'group_reach', 'console_access', 'setup',
 ]
 process_tests = slow_process_tests + [

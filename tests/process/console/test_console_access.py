@@ -199,6 +199,13 @@ def _() -> None:
             for name in ("closed/hidden-name", "closed/missing"):
                 who.get(f"/files/{name}", 403)
         ok(cell.admin("acl", "grant", "teams/shop", HOST))
+        tree = cell.folder / "tree"  # Neither a large sibling nor many teams may hide it.
+        for folder, count in (("big/wide", 21_000), ("teams", 150)):
+            (tree / folder).mkdir(parents=True)
+            for number in range(count):
+                (tree / folder / str(number)).touch()
+        ok(cell.admin("import", tree / "big", "big"))
+        ok(cell.admin("import", tree / "teams", "teams"))
         denied = visitor(replica, HOST).get("/files/", 403)
         links = denied.section("What you may read").iter("a")
         assert [link.text for link in links] == ["teams/shop"]
@@ -207,6 +214,26 @@ def _() -> None:
         admin = visitor(replica, ADMIN)
         for path in ("/history/gone", "/locks", "/deadlocks", f"/session/{session.id}"):
             assert "hidden" in admin.get(path).text, path
+
+
+@case("the console answers under the names in the replica's certificate, with or without TLS")
+def _() -> None:
+    with Cell(count=1) as cell:
+        replica = cell.replicas[0]
+        authority = protection.authority()
+        files = authority.files(authority.issue_replica("test", 1, cell.host, "lb.example"))
+        replica.write_config(tls=files)
+        cell.start()
+        for tls in (False, True):
+            for name, status in (("LB.example:443", b"200"), ("other.example", b"421")):
+                with socket.create_connection(parse_address(replica.http)) as plain:
+                    link = (protection.context(USER).wrap_socket(plain, server_hostname=cell.host)
+                            if tls else plain)
+                    link.sendall(f"GET /livez HTTP/1.0\r\nHost: {name}\r\n\r\n".encode())
+                    assert link.makefile("rb").readline().split()[1] == status, (tls, name)
+            replica.terminate()
+            replica.write_config(tls=files, http={"listen": replica.http, "tls": True})
+            replica.start()
 
 
 @case("with TLS too, slow connections and a flood of pages keep no probe or client away")

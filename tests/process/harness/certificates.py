@@ -40,9 +40,9 @@ class Authority:
         """Makes the certificate of a replica, and returns its files."""
         return self.files(self.issue_replica(replica.cell.name, replica.number, replica.host))
 
-    def issue_replica(self, cell, number, *hosts):
+    def issue_replica(self, cell, number, *hosts, verb="replica"):
         """Returns the stem of the files, which is longer if another cell's have the short one."""
-        self.cert("replica", cell, number, *hosts)
+        self.cert(verb, cell, number, *hosts)
         long = f"replica-{number}-{cell}"
         return long if (self.folder / f"{long}.pem").exists() else f"replica-{number}"
 

@@ -56,6 +56,16 @@ def replica_files(cell: str, number: int, host: str) -> dict[str, str]:
 
 
 @functools.cache
+def read_only_files(cell: str, number: int, host: str) -> dict[str, str]:
+    """The same for a read-only certificate."""
+    issuer, name = authority(), f"{cell}-{number}-{host}-read-only"
+    stem = issuer.issue_replica(cell, number, host, verb="read-replica")
+    for suffix in ("pem", "key"):
+        (issuer.folder / f"{stem}.{suffix}").rename(issuer.folder / f"{name}.{suffix}")
+    return issuer.files(name)
+
+
+@functools.cache
 def certificate(principal: str) -> dict[str, str]:
     """The environment variables of a client that has only a certificate."""
     authority().client(principal)

@@ -87,6 +87,27 @@ static void a_minimal_file_is_enough(void **state)
     assert_string_equal(config.audit.file, "");
 }
 
+static void zookeeper_tolerates_stalls_unless_told_otherwise(void **state)
+{
+    (void)state;
+#define PORT "{" BASE ", \"zookeeper\": {\"listen\": \"127.0.0.1:2181\"}"
+    static const struct {
+        const char *text;
+        uint32_t lease_ms, disk_ms;
+    } cases[] = {{PORT "}", 3400, 3400},
+                 {PORT ", \"master_lease_ms\": 500}", 500, 3400},
+                 {PORT ", \"disk_stall_ms\": 2000}", 3400, 2000},
+                 {PORT ", \"lease_reads\": true}", 500, 3400},
+                 {"{" BASE ", \"zookeeper\": false}", 500, 2000}};
+    struct config config;
+    char error[CONFIG_ERROR_MAX];
+    for (size_t i = 0; LOCKD_ZOOKEEPER && i < sizeof cases / sizeof cases[0]; i++) {
+        assert_true(parse(cases[i].text, &config, error));
+        assert_int_equal(config.master_lease_ms, cases[i].lease_ms);
+        assert_int_equal(config.disk_stall_ms, cases[i].disk_ms);
+    }
+}
+
 static void the_http_port_is_off_unless_configured(void **state)
 {
     (void)state;
@@ -605,6 +626,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_minimal_file_is_enough),
+        cmocka_unit_test(zookeeper_tolerates_stalls_unless_told_otherwise),
         cmocka_unit_test(certificates_stand_for_principals),
         cmocka_unit_test(the_http_port_is_off_unless_configured),
         cmocka_unit_test(a_byte_order_mark_is_skipped),
