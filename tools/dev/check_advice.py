@@ -22,9 +22,10 @@ COMMANDS = "tools/lockctl/commands"
 SOURCES = (
     "libclient/shared/health/*.c", f"{COMMANDS}/health.c", f"{COMMANDS}/setup/*.c",
     f"{COMMANDS}/cert/*.c", f"{COMMANDS}/member.c", "tools/lockctl/client/admin_request.c",
-    "lockd/core/members.c", "lockd/gateway/member.c", "lockd/loop/tls.c", f"{COMMANDS}/group/*.c",
-    "lockd/mover/*.c", "lockd/cells/*.c", "lockd/loop/cells.c", f"{COMMANDS}/backup/*.c",
-    "lockd/boot/commands.c", "lockd/boot/recover.c", "lockd/boot/salvage.c")
+    "lockd/core/members.c", "lockd/gateway/member.c", "lockd/loop/tls.c",
+    f"{COMMANDS}/group/*.c", "lockd/mover/*.c", "lockd/cells/*.c", "lockd/loop/cells.c",
+    f"{COMMANDS}/backup/*.c", "lockd/boot/commands.c", "lockd/boot/recover.c",
+    "lockd/boot/salvage.c")
 VERBS = ("(?i:add|ask|check|choose|close|copy|correct|create|delete|deliver|drop|free|give|install|"
          "interrupt|keep|leave|look|make|move|name|omit|pin|put|raise|readmit|redirect|remove|"
          "rename|renew|repair|repeat|replace|restore|revoke|run|save|see|set|start|stop|try|update|"

@@ -1,0 +1,364 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The next steps that lockctl setup and lockctl cert name lead to a healthy cell."""
+
+import contextlib
+import json
+import re
+import shutil
+import signal
+
+from harness.advice import command, told
+from harness.cell import FIRM
+from harness.hosts import new_site
+from harness.outcome import fails, ok
+from harness.tap import case, main, wait_for
+
+OTHER, USAGE, CONFLICT, UNAVAILABLE = 1, 64, 65, 69
+
+
+def install(machine):
+    """Runs lockd-install, and restarts the replica if that says so."""
+    if "systemctl restart" in machine.install():
+        machine.stop()
+        machine.start()
+    elif any(call.startswith("reload") for call in machine.calls()):
+        machine.process.send_signal(signal.SIGHUP)
+
+
+def follow(site, output, skip=None):
+    """Runs the indented commands of the output in their order, in a shell that keeps only what they
+    set.  Waits until health has no finding, unless `skip` is a list of machines to leave out."""
+    sourced = ""
+    for line in re.findall("^  (.*)", output, re.M):
+        if line.startswith(". "):
+            sourced = f"{line}; "
+        elif line.startswith("lockd-install "):
+            machine, = (m for m in site.machines if m.name == line.split()[1])
+            if machine not in (skip or ()):
+                install(machine)
+        elif line.startswith("lockctl setup"):
+            follow(site, ok(site.shell(line)), skip)
+        elif line == "lockctl health" and skip is None:
+            wait_for("health without a finding", lambda: re.fullmatch(
+                b"healthy: .*\n", site.shell(sourced + line).stdout), 30)
+        elif line.startswith("lockctl member promote"):  # The replica must reconnect first.
+            wait_for("the promotion", lambda: site.shell(sourced + line).returncode == 0)
+        elif line != "lockctl health":
+            ok(site.shell(sourced + line))
+
+
+def setup(site, options):
+    return site.shell(f"lockctl setup --dir a {options}")
+
+
+@contextlib.contextmanager
+def running(count):
+    with new_site() as site:
+        hosts = " ".join(site.machine().host for _ in range(count))
+        output = told(site.shell(f"lockctl setup --admin alice a {hosts}"),
+                      "Copy each folder to its host", "  lockctl health\n", "  lockd-install ")
+        (site.folder / "a/settings.json").write_text(json.dumps(FIRM))
+        ok(setup(site, "--update"))
+        follow(site, output)
+        yield site
+
+
+def whoami(site, name, folder="a/tls"):
+    return site.admin(f"lockctl --cert {folder}/client-{name}.pem --key {folder}/client-{name}.key "
+                      "whoami")
+
+
+def wait_refused(site, name, folder="a/tls"):
+    wait_for(f"the refusal of {name}", lambda: whoami(site, name, folder).returncode == UNAVAILABLE)
+
+
+@case("the printed steps grow, shrink and repair a cell, and count only voters")
+def _():
+    with running(1) as site:
+        first, second, third, far = site.machines[0], *(site.machine() for _ in range(3))
+        done = setup(site, f"--add {second.host} --add {third.host} --add-read-replica {far.host}")
+        assert not done.stderr, done
+        follow(site, told(done, "Change the cell's members", "  lockctl member add",
+                          "Also update the cell's addresses"))
+        assert ok(site.admin("lockctl health")).endswith("1 that its size allows; 1 read replica\n")
+        assert far.host not in (site.folder / "a/admin.env").read_text()
+
+        for machine in (third, far):  # Each is replaced by one of its kind.
+            machine.wipe()
+            done = setup(site, f"--remove {machine.host} --add {machine.host}")
+            assert b"addresses" not in done.stdout and not done.stderr, done
+            told(done, "  lockctl member replace")
+            follow(site, ok(done))
+        assert ok(site.admin("lockctl member list")).count(" reader ") == 1
+
+        said = told(site.admin("lockctl member promote 6"), "first run lockctl setup --promote")
+        done = site.shell("cd a; " + command(said, "lockctl setup", HOST=far.host)
+                          .partition(" and ")[0])
+        assert b"4 voters survive no more failures than 3" in done.stderr, done
+        told(done, "  lockctl member promote")
+        follow(site, ok(done).replace(". ./admin", ". a/admin"))
+        site.wait_healthy(4)
+        output = ok(setup(site, f"--remove {first.host}"))
+        told(output, "  lockctl member remove")
+        follow(site, output)
+        site.wait_healthy(3)
+
+
+@case("a read replica with a voter's certificate is replaced, and can take over after a disaster")
+def _():
+    with running(1) as site:
+        first, far, new = site.machines[0], site.machine(), site.machine()
+        follow(site, ok(setup(site, f"--add {far.host}")).replace("member add",
+                                                                  "member add --read-replica"))
+        said = told(far.log, "this read replica has a voter's certificate")
+        far.wipe()
+        follow(site, ok(site.shell(command(said, "lockctl setup").rstrip('"') + " --dir a")))
+        assert "voter's certificate" not in far.log()
+
+        first.stop()
+        far.stop()
+        ok(site.shell(f"lockd recover --force --config {far.config}"))
+        far.start()
+        said = told(lambda: site.admin(f"lockctl --endpoints {far.host} health"),
+                    "it has a read-only certificate, but isn't a read replica")
+        fails(USAGE, setup(site, f"--remove {first.host}"), "add --promote HOST")
+        ok(site.shell(command(said, "lockctl setup").partition(" and ")[0] +
+                      f" --dir a --remove {first.host}"))
+        install(far)
+        follow(site, ok(setup(site, f"--add {new.host}")), skip=[])
+        wait_for("its vote", lambda: b" 2 voters" in site.admin("lockctl health").stdout, 30)
+        assert b"read-only" not in site.admin("lockctl health").stdout
+
+
+@case("a revocation takes effect by the printed steps, and health names a host that has missed it")
+def _():
+    with running(2) as site:
+        ok(site.shell("lockctl cert --dir a/tls client web; cp -r a/tls old; "
+                      "lockctl cert --dir a/tls client web; cp -r a a-backup"))
+        revoke = "lockctl cert --dir a/tls revoke"
+        told(site.shell(f"{revoke} a/tls/client-web.pem"), "repeat the command with --superseded")
+        said = told(site.shell(f"{revoke} --superseded a/tls/client-web.pem"),
+                    "This takes effect when all replicas have")
+        ok(whoami(site, "web", "old"))
+        follow(site, said, skip=site.machines[1:])
+        told(lambda: site.admin("lockctl health"), "has an older revocation list than replica")
+        follow(site, ok(setup(site, "--update")))
+        wait_refused(site, "web", "old")
+
+        ok(site.shell("lockctl cert --dir a/tls client db; cp a/tls/client-db.pem db.pem; "
+                      "lockctl cert --dir a/tls client db"))
+        told(site.shell(f"{revoke} --superseded db.pem"), "repeat the command with the subject's")
+        follow(site, ok(site.shell(f"{revoke} --superseded a/tls/client-db.pem")))
+        wait_refused(site, "db")
+
+        old = "lockctl cert --dir a-backup/tls"
+        said = told(site.shell(f"{old} check-crl a/tls/crl.pem"), "add them with: lockctl cert")
+        ok(site.shell(command(said, "lockctl cert") + " --dir a-backup/tls a/tls/crl.pem"))
+        ok(site.shell(f"{old} check-crl a/tls/crl.pem"))
+
+        # With a configuration of one's own, the file is copied by hand.
+        ok(site.shell("cp -r a/tls own; lockctl cert --dir own client job"))
+        told(site.shell("lockctl cert --dir own revoke own/client-job.pem"),
+             "This takes effect when you copy")
+        for machine in site.machines:
+            shutil.copy(site.folder / "own/crl.pem", machine.config.with_suffix(""))
+        wait_refused(site, "job", "own")
+
+
+@case("the messages of a change of the CA lead from its beginning to its end")
+def _():
+    with running(2) as site:
+        def cert(verb):
+            return site.shell(f"lockctl cert --dir a/tls {verb}")
+
+        def obey(said):
+            return site.shell(command(said, "lockctl cert") + " --dir a/tls")
+
+        ok(cert("client web"))
+        beginnings = (told(cert("ca"), "a CA already exists"),
+                      told(cert("revoke a/tls/ca.pem"), "this is the CA itself"),
+                      told(cert("drop-old-ca"), "there is no old CA"))
+        assert len({command(said, "lockctl cert") for said in beginnings}) == 1
+        begun = ok(obey(beginnings[0]))
+        told(begun, "Also copy ca.pem to all clients, before")
+        told(setup(site, "--renew"), "the hosts don't trust the new CA yet")
+        follow(site, begun, skip=site.machines[1:])
+        told(lambda: site.admin("lockctl health"), "trusts a CA that replica")
+        follow(site, begun)
+        unfinished = told(cert("new-ca"), "the last change of the CA isn't finished")
+        told(obey(unfinished), "it is from the old CA; renew or revoke it")
+        follow(site, ok(setup(site, "--renew")))
+        ok(cert("client web"))
+        done = obey(unfinished)
+        assert not done.stderr, done
+        follow(site, ok(done))
+        assert ok(whoami(site, "web")) == "web\n"
+        assert (site.folder / "a/tls/ca.pem").read_text().count("BEGIN") == 1
+
+
+@case("a damaged or misplaced folder of certificates is repaired as the messages say")
+def _():
+    with new_site() as site:
+        tls = site.folder / "tls"
+        tls.mkdir()
+
+        def cert(verb, folder="tls"):
+            return site.shell(f"cd {folder}; lockctl cert {verb}")
+
+        said = told(cert("client web"), "create the CA first")
+        ok(site.shell("cd tls; " + command(said, "lockctl cert")))
+        ok(cert("client web"))
+        for suffix in ("pem", "key"):
+            shutil.copy(tls / f"client-web.{suffix}", tls / f"client-db.{suffix}")
+        told(cert("client db"), "is the certificate of a different subject")
+        ok(site.shell("mv tls/client-db.* ."))
+        ok(cert("client db"))
+
+        intact = (tls / "ca.pem").read_text()
+        (tls / "ca.pem").write_text(intact + (tls / "client-db.key").read_text())
+        told(cert("new-ca"), "a PEM block is damaged")
+        (tls / "ca.pem").write_text(intact)
+        ok(site.shell("cp tls/crl.pem at-replica.pem; lockctl cert --dir other ca; "
+                      "cp other/crl.pem tls"))
+        told(cert("revoke client-db.pem"), "lacks the list of its CA")
+        ok(site.shell("cp at-replica.pem tls/crl.pem"))
+        ok(cert("revoke client-db.pem"))
+
+        ok(site.shell("cat other/ca.pem >>tls/ca.pem; cp tls/crl.pem own.pem; "
+                      "cat other/crl.pem >>tls/crl.pem; cd other; lockctl cert client x; "
+                      "lockctl cert revoke client-x.pem"))
+        told(cert("merge-crl ../other/crl.pem"), "first put that CA's newest list there")
+        ok(site.shell("cat own.pem other/crl.pem >tls/crl.pem"))
+        ok(cert("merge-crl ../other/crl.pem"))
+
+
+@case("a cell's folder that setup refuses is repaired as the messages say")
+def _():
+    with new_site() as site:
+        plan, settings = site.folder / "a/cell.json", site.folder / "a/settings.json"
+        ok(site.shell("lockctl setup a h1 h2 h3"))
+        told(site.shell("lockctl setup a h1"), "it already exists; name a new folder")
+        ok(site.shell("lockctl setup --dir other a h1"))
+        told(site.shell("lockctl setup --dir b --ca-from a a h1"), "choose a different name")
+        ok(site.shell("lockctl setup --dir b --ca-from a b h1"))
+        told(site.shell("lockctl setup c h_7401 h:7401"), "would have the same folder")
+        ok(site.shell("lockctl setup c h_7401 h:7402"))
+        told(site.shell("lockctl setup --renew"), "--dir must name a folder that lockctl setup")
+
+        intact = plan.read_text()
+        plan.write_text(intact[:50])
+        told(setup(site, "--update"), "didn't write this file; restore it from a copy")
+        plan.write_text(intact)
+        settings.write_text('{"clients_max": 99}', encoding="utf-16")
+        told(setup(site, "--update"), "this is UTF-16")
+        settings.write_text('{"clients_max": 99}', encoding="utf-8-sig")
+        for repair in ("--renew", "--remove h2"):
+            ok(site.shell("lockctl cert --dir a/tls revoke a/tls/replica-2.pem"))
+            told(setup(site, "--update"), "is missing or revoked; give it a new one")
+            ok(setup(site, repair))
+            ok(setup(site, "--update"))
+        (site.folder / "a/h3").chmod(0o500)
+        told(setup(site, "--renew"), "some folders weren't written")
+        (site.folder / "a/h3").chmod(0o700)
+        ok(setup(site, "--update"))
+        assert (site.folder / "a/h3/replica.pem").read_text() == (
+            site.folder / "a/tls/replica-3.pem").read_text()
+        assert '"clients_max": 99' in (site.folder / "a/h3/lockd.json").read_text()
+
+        ok(site.shell("mv a moved"))
+        said = told((site.folder / "moved/admin.env").read_text(), "If this folder has moved")
+        ok(site.shell(f"cd moved; {command(said, 'lockctl setup')}; . ./admin.env; ls $LOCKD_KEY"))
+
+
+def configure_by_hand(site, ids):
+    """Starts a cell as install.md describes it, but with unusual ids and ports.  The replicas'
+    configurations are copied to ID/lockd.json."""
+    machines = [site.machine() for _ in ids]
+    peers = {str(id): f"{site.address}:{7650 + id}" for id in ids}
+    ok(site.shell("lockctl cert --dir tls ca; lockctl cert --dir tls client alice"))
+    for id, machine in zip(ids, machines):
+        own = machine.root / "etc/lockd/tls"
+        ok(site.shell(f"lockctl cert --dir tls replica a {id} {site.address} lb.example '*.example';"
+                      f"mkdir -p {own} {machine.root}/var/lib/lockd {id};"
+                      f"cp tls/ca.pem tls/crl.pem tls/replica-{id}.* {own}"))
+        files = {"cert": f"{own}/replica-{id}.pem", "key": f"{own}/replica-{id}.key",
+                 "ca": f"{own}/ca.pem"}
+        config = json.dumps({
+            "cell": "a", "replica": id, "data_dir": f"{machine.root}/var/lib/lockd/lockd",
+            "listen": machine.host, "peers": peers, "principal": "", "first_admin": "alice",
+            "tls": files, "peer_tls": {**files, "crl": f"{own}/crl.pem"}, "clients_max": 777,
+            "zookeeper": {"listen": f"{site.address}:{7750 + id}", "tls": files}, **FIRM})
+        (machine.root / "etc/lockd/lockd.json").write_text(config)
+        (site.folder / f"{id}/lockd.json").write_text(config)
+        ok(site.shell(f"lockd init --config {machine.config}"))
+        machine.start()
+    return machines
+
+
+@case("a cell that was configured by hand comes under setup, and keeps its data and settings")
+def _():
+    with new_site() as site:
+        machines = configure_by_hand(site, (1, 3, 4))
+        ok(site.shell(f"lockctl --endpoints {machines[0].host} --ca tls/ca.pem --timeout 60s "
+                      "--cert tls/client-alice.pem --key tls/client-alice.key put motd hello"))
+        original = json.loads((site.folder / "1/lockd.json").read_text())
+
+        def take_over(first="1/lockd.json", others="4/lockd.json 3/lockd.json"):
+            return site.shell(f"lockctl setup --existing --ca-from tls {first} {others}")
+
+        def variant(name="variant.json", **changes):
+            (site.folder / name).write_text(json.dumps({**original, **changes}))
+            return take_over(f"'{name}'")
+
+        told(take_over(others="3/lockd.json"), "give one file for each replica")
+        told(variant(replica=None), "this isn't the configuration of a replica")
+        told(variant(data_dir="store"), "must be an absolute path")
+        told(variant(peer_tls=False), "Move a running cell to TLS")
+        told(variant("My copy.json", data_dir="/srv/store"), "name this file as on its host")
+        assert not (site.folder / "a").exists()
+
+        done = take_over()
+        told(done, "the cell has no \"operators\"", "a renewal drops a wildcard")
+        settings = json.loads((site.folder / "a/settings.json").read_text())
+        assert settings["clients_max"] == 777 and b'"zookeeper" differs' in done.stderr, done
+        follow(site, ok(done))
+        for machine in machines:
+            assert machine.config.name == "lockd.json" and machine.log().count("replica.ready") == 2
+            assert machine.config.with_suffix(".json.old").exists()
+        new = json.loads(machines[0].config.read_text())
+        for config in (new, original):
+            for fields in (config, config["zookeeper"]):
+                assert fields.pop("tls").get("crl", "").endswith("/lockd/crl.pem") == (config is new)
+            del config["peer_tls"]
+        assert new == original, new
+
+        (site.folder / "a/settings.json").write_text(json.dumps({**settings, "operators": "admins"}))
+        follow(site, ok(setup(site, "--renew --balancer lb.example --balancer x.example")))
+        ok(site.admin("lockctl --tls-name x.example whoami"))
+        machines[1].wipe()
+        fails(OTHER, machines[1].try_install(), "has had a store")
+        follow(site, ok(setup(site, f"--remove {machines[1].host} --add {site.machine().host}")))
+        site.wait_healthy(3)
+        assert ok(site.admin("lockctl get motd")) == "hello"
+
+
+@case("the first delivery to a hand-made cell admits no certificate that the host refused")
+def _():
+    with new_site() as site:
+        machine, = configure_by_hand(site, (2,))
+        take_over = "rm -rf a; lockctl setup --existing --ca-from {} 2/lockd.json"
+        ok(site.shell("cp -r tls old; lockctl cert --dir other ca; lockctl cert --dir tls client x;"
+                      f"lockctl cert --dir tls revoke tls/client-x.pem;"
+                      f"cp tls/crl.pem {machine.root}/etc/lockd/tls"))
+        before = machine.config.read_text()
+        for folder, reason in (("other", "trusts a CA that"), ("old", "would undo a revocation")):
+            ok(site.shell(take_over.format(folder)))
+            fails(OTHER, machine.try_install(), reason)
+            assert machine.config.read_text() == before
+        follow(site, ok(site.shell(take_over.format("tls"))))
+        ok(site.shell("lockctl setup --dir a --renew"))
+        install(machine)
+        ok(site.admin("lockctl --tls-name lb.example whoami"))
+
+
+main()
