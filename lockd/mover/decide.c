@@ -88,8 +88,9 @@ static void end_removal(struct mover *m)
         mover_end(
             m, MOVER_NOT_FOUND,
             "the group %.*s has no cell %.*s; 'lockctl group show' lists them.  If its removal "
-            "was interrupted at the very end, repeat the command with its --endpoints",
-            SHOWN(m->in_force.map.name), SHOWN(m->goal.cell));
+            "was interrupted at the very end, finish it through that cell: lockctl --endpoints "
+            "ITS-ADDRESS group remove %.*s",
+            SHOWN(m->in_force.map.name), SHOWN(m->goal.cell), SHOWN(m->goal.cell));
     }
 }
 

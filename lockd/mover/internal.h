@@ -163,6 +163,7 @@ struct mover {
     size_t notes_size, notes_capacity, notes_read;
     char text[MOVER_TEXT_MAX];
     enum mover_outcome outcome;
+    const struct mover_cell *silent; /* The cell whose silence has ended the mover, or NULL. */
     /* When the current series of retries began; 0 if there was no retry since the last progress. */
     uint64_t blocked_ms;
     unsigned retries;

@@ -149,6 +149,17 @@ static uint64_t stall_ms(const struct mover *m)
     return m->goal.freeze_ms + group_size_pause_ms(size);
 }
 
+static const char *advice_if_lost(const struct mover *m)
+{
+    if (!mover_recovers(m)) {
+        return "";
+    }
+    return m->goal.lost ? "; if it is lost too, give up all lost cells in one command: lockctl "
+                          "group remove CELL... --lost"
+                        : "; if it is lost too, name all lost cells in one command: lockctl group "
+                          "add RESTORED... --give-up CELL";
+}
+
 static void handle_no_answer(struct mover *m)
 {
     const struct mover_cell *cell = &m->asked->cell;
@@ -160,7 +171,10 @@ static void handle_no_answer(struct mover *m)
         } else {
             mover_wait(m, (uint64_t)REPEAT_MS << (doublings - 1), send_again);
         }
-    } else if (m->goal.kind == MOVER_FINISH) {
+        return;
+    }
+    m->silent = cell;
+    if (m->goal.kind == MOVER_FINISH) {
         mover_end(m, MOVER_UNREACHABLE, "the cell %.*s doesn't answer, or refuses this master",
                   SHOWN(cell->name));
     } else if (cell->name.size == 0) {
@@ -170,9 +184,7 @@ static void handle_no_answer(struct mover *m)
                   "the cell %.*s doesn't answer at %.*s; repeat the command when it is back, "
                   "or see: lockctl group show%s",
                   SHOWN(cell->name), SHOWN(cell->endpoints),
-                  mover_recovers(m) ? "; if it is lost too, name all lost cells in one command: "
-                                      "lockctl group add RESTORED... --give-up CELL"
-                                    : "");
+                  advice_if_lost(m));
     }
 }
 
@@ -307,7 +319,7 @@ void mover_done(struct mover *m)
 {
     if (m->goal.acls_from.size > 0 && !m->remembered.has_used_acls_from) {
         mover_note(m, "--acls-from had no effect: the root cell wasn't lost, or an earlier command "
-                      "has replaced it; check the access lists and credentials");
+                      "has replaced it; check the access lists, and lockctl credential list");
     }
     m->outcome = MOVER_DONE;
     finish(m);
@@ -334,6 +346,11 @@ static void finish(struct mover *m)
     set_action(m, MOVER_END, /* then= */ NULL);
     m->action.outcome = m->outcome;
     m->action.text = m->text;
+    if (m->silent != NULL) {
+        m->action.endpoints = m->silent->endpoints;
+        m->action.cell = m->silent->name;
+        m->action.id = m->silent->id;
+    }
 }
 
 /* -------------------------------------------------------- progress messages */

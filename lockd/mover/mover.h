@@ -147,7 +147,9 @@ enum mover_outcome {
  * next call of mover_next() or mover_receive(). */
 struct mover_action {
     enum mover_action_kind kind;
-    struct bytes endpoints; /* MOVER_SEND, MOVER_COPY_ACLS: the endpoints of the receiving cell. */
+    /* MOVER_SEND, MOVER_COPY_ACLS: the endpoints of the receiving cell.  MOVER_END: this and the
+     * next two members describe the cell whose silence has ended the mover, if there is one. */
+    struct bytes endpoints;
     struct bytes cell;      /* The name of the receiving cell; empty if it isn't known yet. */
     uint64_t id;            /* The id of the receiving cell; 0 if it isn't known yet. */
     /* MOVER_SEND: the request for the cell.  Send it with the RPC method group.query if

@@ -228,7 +228,7 @@ static void on_map(struct mover *m)
     }
     if (!group_map_parse(report->map, &m->parsed)) {
         mover_end(m, MOVER_REFUSED,
-                  "the cell at %.*s has a map that this lockctl can't read; use a newer one",
+                  "the cell at %.*s has a map of a format unknown to this lockctl; use a newer one",
                   SHOWN(m->asked->cell.endpoints));
         return;
     }

@@ -259,10 +259,13 @@ static bool skip_unless_capable(struct mover *m, const struct peer *cell, enum g
     const uint64_t needed = group_size_room(m->window.size, copies);
     struct group_size has;
     if (m->report.verdict == GROUP_UNBOUND || !group_size_decode(m->report.size, &has)) {
+        /* Other goals would move the directory in spite of a pin. */
+        const bool rebalances = m->goal.kind == MOVER_ADD || m->goal.kind == MOVER_REBALANCE;
         skip(m,
              "it has more than %d nodes or %d MiB, which is too large to move while %.*s has "
-             "replicas of an older release; upgrade them, or pin it to its cell",
-             GROUP_MIGRATION_NODES_MAX, GROUP_MIGRATION_BYTES_MAX >> 20, SHOWN(cell->cell.name));
+             "replicas of an older release; upgrade them%s",
+             GROUP_MIGRATION_NODES_MAX, GROUP_MIGRATION_BYTES_MAX >> 20, SHOWN(cell->cell.name),
+             rebalances ? ", or keep it where it is: lockctl group pin NAME CELL" : "");
         return true;
     }
     const uint64_t free_bytes = min_of(has.free_memory, has.free_disk);

@@ -91,7 +91,7 @@ static enum exit_code check_joiner(const struct acl_sync *c)
             print_error(
                 c->ctl, /* name= */ NULL,
                 "the cell at %s can't join: it has %s, which %s; all cells have the same "
-                "ACLs, so add it to the group, or remove it from the cell",
+                "ACLs, so give the group the same file, or remove it from the cell",
                 remote_endpoints(c->to), node->name + sizeof ROOT,
                 wanted == NULL ? "the group doesn't have" : "differs from the group's");
             return EXIT_CONFLICT;

@@ -30,8 +30,9 @@ struct drive {
     const struct lockctl *ctl;
     struct remotes *all;
     struct mover *mover;
-    /* The most recent cell that didn't answer, for the final error message. */
-    const struct remote *silent;
+    /* The cells for which warn_if_obstructed() has printed its warning. */
+    uint64_t warned[GROUP_CELLS_MAX];
+    size_t warned_count;
     bool has_sent;
     struct znodes_left znodes;
     uint8_t order[GROUP_MESSAGE_MAX];
@@ -47,6 +48,24 @@ static struct remote *find(struct drive *d, uint64_t id, struct bytes endpoints)
     return r;
 }
 
+/* The mover takes a cell that it can't use for one that has stopped.  This is only a warning,
+ * because an unrelated server may have taken over the address of a cell that is really lost. */
+static void warn_if_obstructed(struct drive *d, const struct remote *r,
+                               const struct mover_action *watch)
+{
+    size_t i = 0;
+    while (i < d->warned_count && d->warned[i] != watch->id) {
+        i++;
+    }
+    if (i == d->warned_count && i < GROUP_CELLS_MAX && remote_is_obstructed(r)) {
+        d->warned[d->warned_count++] = watch->id;
+        print_error(d->ctl, "warning",
+                    "can't check that the cell %.*s has stopped (%s); if it still runs, interrupt "
+                    "this command, or two cells will grant one lock",
+                    SHOWN(watch->cell), remote_trouble(r));
+    }
+}
+
 static enum exit_code send_order(struct drive *d, const struct mover_action *action)
 {
     struct remote *r = find(d, action->id, action->endpoints);
@@ -55,6 +74,7 @@ static enum exit_code send_order(struct drive *d, const struct mover_action *act
     }
     if (action->is_watch) {
         const struct group_report found = {.cell = action->id};
+        warn_if_obstructed(d, r, action);
         const bool runs = remote_has_master(r, action->id, WATCH_MS);
         mover_receive(d->mover, clock_now_ms(), runs ? &found : NULL);
         return EXIT_DONE;
@@ -87,7 +107,6 @@ static enum exit_code send_order(struct drive *d, const struct mover_action *act
                   group_step_text(action->order.step), name.size > 0 ? " " : "",
                   SHOWN(name),
                   answered ? group_verdict_text(report.verdict) : remote_trouble(r));
-    d->silent = answered ? d->silent : r;
     d->has_sent = true;
     mover_receive(d->mover, clock_now_ms(), answered ? &report : NULL);
     return EXIT_DONE;
@@ -158,6 +177,20 @@ static void propose_cell(const struct drive *d, const struct mover_goal *goal)
     }
 }
 
+static void print_failure(const struct drive *d, const struct mover_action *action)
+{
+    const struct remote *silent =
+        action->endpoints.size > 0 ? remote_find(d->all, action->id, action->endpoints) : NULL;
+    if (silent != NULL && remote_is_obstructed(silent)) {
+        remote_report_obstruction(silent, action->cell);
+        return;
+    }
+    if (silent != NULL) {
+        print_error(d->ctl, /* name= */ NULL, "%s", remote_trouble(silent));
+    }
+    print_error(d->ctl, /* name= */ NULL, "%s", action->text);
+}
+
 static enum exit_code end(const struct drive *d, const struct mover_goal *goal,
                           const struct mover_action *action)
 {
@@ -183,16 +216,8 @@ static enum exit_code end(const struct drive *d, const struct mover_goal *goal,
         fflush(stdout);
         znodes_left_warn(&d->znodes, d->ctl, goal->cell);
     }
-    if (outcome == MOVER_DONE && goal->acls_from.size > 0 && mover_totals(d->mover).changes == 0) {
-        print_error(d->ctl, "warning",
-                    "--acls-from had no effect, because the recovery was already complete; check "
-                    "the access lists, and lockctl credential list");
-    }
-    if (outcome == MOVER_UNREACHABLE && d->silent != NULL) {
-        print_error(d->ctl, /* name= */ NULL, "%s", remote_trouble(d->silent));
-    }
     if (outcome != MOVER_DONE) {
-        print_error(d->ctl, /* name= */ NULL, "%s", action->text);
+        print_failure(d, action);
     }
     if (outcome == MOVER_NOT_FOUND) {
         propose_cell(d, goal);

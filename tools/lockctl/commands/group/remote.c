@@ -32,6 +32,7 @@ struct remote {
     struct cell *cell;
     bool withholds_credential;
     bool reached; /* The cell's master answered the previous request. */
+    bool is_obstructed; /* See remote_is_obstructed(). */
     /* The minimum timeout for the next request, raised after timeouts; 0 if there were none. */
     uint64_t answer_ms;
     char trouble[CELL_WHY_MAX];
@@ -128,7 +129,25 @@ bool remote_is_refused(const struct remote *r)
     return cell_is_refused(r->cell, CELL_MASTER);
 }
 
+bool remote_is_obstructed(const struct remote *r)
+{
+    return r->is_obstructed;
+}
+
+void remote_report_obstruction(const struct remote *r, struct bytes name)
+{
+    print_error(r->all->ctl, /* name= */ NULL,
+                "can't use the cell%s%.*s: %s; once that is fixed, repeat the command",
+                name.size > 0 ? " " : "", (int)name.size,
+                name.size > 0 ? (const char *)name.data : "", r->trouble);
+}
+
 /* ------------------------------------------------------------------- calls */
+
+static bool is_obstructed(const struct remote *r, size_t endpoint)
+{
+    return cell_is_refused(r->cell, endpoint) || cell_was_turned_away(r->cell, endpoint);
+}
 
 static bool is_below_groups(const struct wire_request *request, const struct wire_reply *reply)
 {
@@ -147,6 +166,8 @@ static bool call_master(struct remote *r, const struct wire_request *request,
     const enum cell_outcome outcome =
         cell_call(r->cell, CELL_MASTER, request, deadline_ms, ret_reply);
     r->reached = outcome == CELL_ANSWERED;
+    r->is_obstructed =
+        r->reached ? ret_reply->error == WIRE_OVERLOADED : is_obstructed(r, CELL_MASTER);
     if (!r->reached) {
         const bool slow = outcome == CELL_LOST && clock_now_ms() >= deadline_ms;
         r->answer_ms = slow ? min_of(2 * r->answer_ms + ANSWER_MS, ANSWER_MS_MAX) : 0;
@@ -198,9 +219,10 @@ static bool any_replica_responds(struct remote *r, uint64_t wait_ms)
 {
     struct cell_status s;
     bool any = false;
+    r->is_obstructed = false;
     cell_status_take(r->cell, clock_now_ms() + wait_ms, &s);
     for (size_t i = 0; i < s.count; i++) {
-        any = any || s.views[i].answered || cell_is_refused(r->cell, i);
+        any = any || s.views[i].answered || is_obstructed(r, i);
     }
     snprintf(r->trouble, sizeof r->trouble, "%.200s: %.200s", cell_endpoint(r->cell, 0),
              s.views[0].trouble);
@@ -218,10 +240,14 @@ bool remote_call(struct remote *r, struct wire_request *request, uint64_t wait_m
 enum exit_code remote_ask(struct remote *r, struct wire_request *request,
                           struct wire_reply *ret_reply)
 {
-    return call_at_level(r, request, r->all->ctl->timeout_ms, ret_reply)
-               ? EXIT_DONE
-               : report_no_master(r->all->ctl, /* name= */ NULL, r->trouble,
-                                  remote_is_refused(r));
+    if (call_at_level(r, request, r->all->ctl->timeout_ms, ret_reply)) {
+        return EXIT_DONE;
+    }
+    if (r->reached && r->is_obstructed) {
+        remote_report_obstruction(r, /* name= */ bytes_of(NULL, 0));
+        return EXIT_UNAVAILABLE;
+    }
+    return report_no_master(r->all->ctl, /* name= */ NULL, r->trouble, remote_is_refused(r));
 }
 
 static enum exit_code refuse_old(const struct remote *r)
@@ -232,26 +258,41 @@ static enum exit_code refuse_old(const struct remote *r)
     return EXIT_CONFLICT;
 }
 
+/* A denial doesn't show whether authentication failed or an ACL denied the request, so this asks
+ * the cell for the client's principal. */
+static void report_denial(const struct remote *r, const char *why)
+{
+    const struct lockctl *ctl = r->all->ctl;
+    struct wire_request request = remote_request(OP_CLIENT_IDENTIFY);
+    struct wire_reply reply;
+    const enum cell_outcome outcome =
+        cell_call(r->cell, CELL_MASTER, &request, clock_now_ms() + ctl->timeout_ms, &reply);
+    if (outcome != CELL_ANSWERED || reply.error != WIRE_OK || reply.principal.size == 0) {
+        print_error(ctl, /* name= */ NULL, "the cell at %s refuses: %s%s", r->endpoints, why,
+                    identity_advice(ctl));
+        return;
+    }
+    print_error(ctl, /* name= */ NULL,
+                "the cell at %s refuses: %s; you are %.*s there, and only an administrator may do "
+                "this (a principal on the list that the directory acl has for both write and "
+                "change); use the certificate or credential of one, or have one add you to that "
+                "list",
+                r->endpoints, why, width(reply.principal), reply.principal.data);
+}
+
 enum exit_code remote_refused(const struct remote *r, const struct wire_reply *reply)
 {
     if (reply->error == WIRE_METHOD_NOT_FOUND || reply->error == WIRE_NOT_POSSIBLE) {
         return refuse_old(r);
     }
-    const bool denied = reply->error == WIRE_DENIED;
     char why[CELL_WHY_MAX];
     snprintf(why, sizeof why, "%.*s", width(reply->message), reply->message.data);
-    /* Find out whether authentication failed or an ACL denied the request.  A denial without the
-     * master's epoch means that the replica couldn't authenticate this client.  This test doesn't
-     * work for administrative requests. */
-    const bool by_port = denied && reply->epoch == 0 && !operation_is(reply->method, OP_IS_ADMIN);
-    const char *advice = by_port ? identity_advice(r->all->ctl) : "";
-    print_error(r->all->ctl, /* name= */ NULL, "the cell at %s refuses: %s%s", r->endpoints, why,
-                denied && advice[0] == 0
-                    ? "; with ACLs, only an administrator may do this (a principal on the list "
-                      "that the directory acl has for both write and change); see: lockctl whoami, "
-                      "lockctl acl get acl"
-                    : advice);
-    return denied ? EXIT_DENIED : reply->error == WIRE_OVERLOADED ? EXIT_AGAIN : EXIT_OTHER;
+    if (reply->error == WIRE_DENIED) {
+        report_denial(r, why);
+        return EXIT_DENIED;
+    }
+    print_error(r->all->ctl, /* name= */ NULL, "the cell at %s refuses: %s", r->endpoints, why);
+    return reply->error == WIRE_OVERLOADED ? EXIT_AGAIN : EXIT_OTHER;
 }
 
 enum exit_code remote_describe(struct remote *r, struct remote_facts *ret_facts)

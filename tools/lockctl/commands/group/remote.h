@@ -69,7 +69,7 @@ enum exit_code remote_ask(struct remote *r, struct wire_request *request,
                           struct wire_reply *ret_reply);
 
 /* Prints a cell's error reply, with advice on what to do next, and returns the matching exit
- * code. */
+ * code.  It may send a request, which invalidates `reply`. */
 enum exit_code remote_refused(const struct remote *r, const struct wire_reply *reply);
 
 /* Chooses whether requests to this cell present the operator's credential.  A joining cell doesn't
@@ -86,6 +86,11 @@ const char *remote_trouble(const struct remote *r);
 /* Returns true if connecting to the cell failed for a reason that no retry can fix, such as a
  * rejected TLS certificate. */
 bool remote_is_refused(const struct remote *r);
+/* Returns true if the last request failed although the cell may be running: because of TLS,
+ * --only-given, too many connections, or a shortage in the cell. */
+bool remote_is_obstructed(const struct remote *r);
+/* Prints the reason for that.  `name` is the cell's, or empty. */
+void remote_report_obstruction(const struct remote *r, struct bytes name);
 
 static inline struct wire_request remote_request(enum operation method)
 {
