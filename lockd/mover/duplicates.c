@@ -109,9 +109,9 @@ bool mover_refuse_deletions(struct mover *m)
                  "the cell %.*s wasn't readmitted: that would delete restored data which may be "
                  "the only or the newest copy. %s --discard-duplicates",
                  SHOWN(refused->cell.name),
-                 !unordered ? "To keep the data, save the group's copies with lockctl export, "
-                              "delete them with lockctl rm -r, and repeat the command. To delete "
-                              "the data, add"
+                 !unordered ? "To keep the data, save the group's copies with lockctl export "
+                              "(files with lockctl get), delete them with lockctl rm -r, and "
+                              "repeat the command. To delete the data, add"
                  : m->goal.kind == MOVER_REMOVE
                      ? "Give the cell with the newest backup as --endpoints, and add"
                      : "In lockctl group add, name the cell with the newest backup first, and add");

@@ -107,8 +107,8 @@ static bool apply_create(struct mover *m, struct group_map *map)
         map->cells[map->cells_count++] = m->goal_cell;
     }
     return group_cell_by_id(map, m->goal_cell.id) != NULL ||
-           REFUSE(m, "the group %.*s already exists; 'lockctl group add' adds the cell to it",
-                  SHOWN(map->name));
+           REFUSE(m, "the group %.*s already exists; to add the cell to it: lockctl group add %.*s",
+                  SHOWN(map->name), SHOWN(m->goal_cell.endpoints));
 }
 
 /* Replaces the id and endpoints in the map entry `cell` with those of `to`, which was restored from
@@ -202,6 +202,24 @@ static bool apply_add(struct mover *m, struct group_map *map)
     return true;
 }
 
+static bool refuse_not_lost(struct mover *m, const struct peer *peer)
+{
+    const struct bytes name = peer->cell.name;
+    if (m->goal.kind == MOVER_ADD) {
+        return REFUSE(m, "the cell %.*s answers, so it isn't lost; omit --give-up %.*s",
+                      SHOWN(name), SHOWN(name));
+    }
+    const struct group_cell *cell = group_cell_by_id(mover_newest_map(m), peer->cell.id);
+    if (cell == NULL || cell->weight == 0) {
+        return REFUSE(m,
+                      "the cell %.*s answers, so it isn't lost, but it has no weight; remove it "
+                      "without --lost, or keep it: lockctl group add %.*s --weight 1",
+                      SHOWN(name), SHOWN(peer->cell.endpoints));
+    }
+    return REFUSE(m, "the cell %.*s answers, so it isn't lost; remove it without --lost",
+                  SHOWN(name));
+}
+
 /* Declares the cell `name` lost (permanently failed), and removes it from `map`.  Refuses if the
  * cell still answers.  An unfinished map change may already have removed the cell from `map`, so
  * the group's current map is searched too. */
@@ -212,8 +230,7 @@ static bool declare_lost(struct mover *m, struct group_map *map, struct bytes na
         const struct group_cell *cell = group_cell_by_name(maps[i], name);
         struct peer *peer = cell == NULL ? NULL : mover_peer(m, cell->id);
         if (peer != NULL && peer->cell.presence == MOVER_PRESENT) {
-            return REFUSE(m, "the cell %.*s answers, so it isn't lost; remove it without --lost",
-                          SHOWN(name));
+            return refuse_not_lost(m, peer);
         }
         if (peer != NULL) {
             peer->lost = m->remembered.cell_lost = true;
@@ -278,7 +295,8 @@ static bool apply_pin(struct mover *m, struct group_map *map)
     const struct bytes name = m->goal.name;
     remove_pins(map, /* cell= */ NULL, name);
     if (map->pins_count == GROUP_PINS_MAX) {
-        return REFUSE(m, "a group has at most %d pins; 'lockctl group pin --remove' frees one",
+        return REFUSE(m,
+                      "a group has at most %d pins; to free one: lockctl group pin --remove NAME",
                       GROUP_PINS_MAX);
     }
     uint32_t at = map->pins_count++;
@@ -295,7 +313,7 @@ static bool apply_goal(struct mover *m, struct group_map *map)
     const enum mover_goal_kind kind = m->goal.kind;
     if ((kind == MOVER_PIN || kind == MOVER_MOVE) && cell_named(map, m->goal.cell) == NULL) {
         mover_end(m, MOVER_NOT_FOUND,
-                  "the group %.*s has no cell %.*s; 'lockctl group show' lists them",
+                  "the group %.*s has no cell %.*s; to list its cells: lockctl group show",
                   SHOWN(map->name), SHOWN(m->goal.cell));
         return false;
     }
@@ -400,8 +418,9 @@ static bool apply_failures(struct mover *m, struct group_map *map)
         const struct group_cell *c = &m->goal.restored_cells[i];
         if (c->id != m->peers[0].cell.id && group_cell_by_id(map, c->id) == NULL) {
             return REFUSE(m,
-                          "%.*s isn't a restored member of the group; add new cells one at a time",
-                          SHOWN(c->name));
+                          "%.*s isn't a restored member of the group, so it needs a command of its "
+                          "own; repeat this one without it, and then run: lockctl group add %.*s",
+                          SHOWN(c->name), SHOWN(c->endpoints));
         }
     }
     return true;
@@ -426,6 +445,13 @@ static bool keep_or_lose_members(struct mover *m, struct group_map *map)
                    (peer->cell.report.names_count > 0 || is_kept(m, c->id))) {
             if (map->cells_count == GROUP_CELLS_MAX) {
                 return REFUSE(m, "a group has at most %d cells", GROUP_CELLS_MAX);
+            }
+            if (c->weight > 0 && !bytes_equal(c->name, m->goal.cell)) {
+                mover_note(m,
+                           "the cell %.*s is back after an interrupted removal, and stays without "
+                           "weight or pins; to use it again: lockctl group add %.*s --weight "
+                           "%" PRIu32,
+                           SHOWN(c->name), SHOWN(c->endpoints), c->weight);
             }
             map->cells[map->cells_count] = *c;
             map->cells[map->cells_count++].weight = 0;
@@ -470,6 +496,15 @@ static bool check_survivor(struct mover *m, const struct group_map *map)
                       "replaced it since the backup; give a cell that has survived as --endpoints, "
                       "and that one only if it is still a member",
                       SHOWN(waiting->cell.name), SHOWN(waiting->cell.endpoints));
+    }
+    const struct peer *entry = &m->peers[0];
+    if (entry->cell.report.membership == GROUP_MEMBER && !entry->member) {
+        return REFUSE(m,
+                      "the restored map is newer than that of the cell at %.*s, and doesn't list "
+                      "that cell; if the backup is from a drill or another group named %.*s, "
+                      "restore the right one; otherwise the group has removed that cell, so give "
+                      "a current member as --endpoints",
+                      SHOWN(entry->cell.endpoints), SHOWN(map->name));
     }
     return REFUSE(m, "only restored cells answer, and their map may lack cells that joined after "
                      "the backup; give a cell that serves the group as --endpoints, even one that "
@@ -562,7 +597,7 @@ bool mover_make_target(struct mover *m)
         return REFUSE(m, "%s", abandons_own ? m->remembered.refusal : "no cell would be left");
     }
     if (!has_weight(map)) {
-        return REFUSE(m, "no cell would have a weight above 0; give one a weight first: "
+        return REFUSE(m, "no cell would have a weight above 0; give another one a weight first: "
                          "lockctl group add ENDPOINTS --weight 1");
     }
     struct held_map *target = &m->change.target;
