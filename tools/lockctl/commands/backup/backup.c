@@ -43,6 +43,7 @@ struct backup {
     uint32_t tried;            /* The endpoints tried since the last piece came, a bit each. */
     unsigned failures;         /* In a row. */
     bool denied;               /* By an endpoint; at another, this client may have the right. */
+    bool refused;              /* `why` is a refusal, as of a certificate. */
     bool omits_level;          /* The source has refused `max_level`: it is older than 0.4.0. */
     uint64_t start_ms;
     uint64_t slot_min; /* Includes all writes acknowledged before the start; 0: not known. */
@@ -221,7 +222,7 @@ static bool choose_source(struct backup *b)
         b->slot_min = confirmed_slot(s, b->start_ms, asked_ms);
         b->lag_deadline_ms = clock_now_ms() + LAG_MS;
     }
-    b->unconfirmed = false;
+    b->unconfirmed = b->refused = false;
     const size_t best = best_source(b);
     if (best == CELL_ENDPOINTS_MAX) {
         for (size_t i = s->count; b->tried == 0 && i-- > 0;) {
@@ -230,6 +231,7 @@ static bool choose_source(struct backup *b)
                 snprintf(b->why, sizeof b->why, "%.100s: %.300s%.100s",
                          cell_endpoint(b->admin_request->cell, i), s->views[i].trouble,
                          cell_tls_advice(b->admin_request->cell, i));
+                b->refused = cell_is_refused(b->admin_request->cell, i);
             }
         }
         b->tried = 0; /* The next call tries them all again. */
@@ -406,7 +408,8 @@ enum exit_code backup_fetch(struct admin_request *a, struct backup_file *file,
         return EXIT_AGAIN;
     }
     if (step == GONE) {
-        print_error(b.ctl, /* name= */ NULL, "no replica sent a piece of the snapshot; %s%s",
+        print_error(b.ctl, /* name= */ NULL, "%s; %s%s",
+                    b.refused ? "no backup was written" : "no replica sent a piece of the snapshot",
                     b.why[0] != 0 ? b.why : "none of them answers",
                     is_locked_out(a->cell) ? "" : endpoint_advice(b.ctl, ""));
         return EXIT_UNAVAILABLE;

@@ -35,6 +35,7 @@ struct member {
     struct remote *remote;
     struct transfer transfer; /* It owns the file here. */
     struct backup_result result;
+    char why[BACKUP_WHY_MAX]; /* Why the last request for a piece, or the report, has failed. */
 };
 
 struct group_backup {
@@ -72,8 +73,9 @@ static enum exit_code refuse_reply(const struct group_backup *b, const struct re
                     remote_endpoints(r));
     }
     if (reply->error == WIRE_DENIED) {
-        return FAIL(b, EXIT_DENIED, "the cell at %s refuses: %.*s", remote_endpoints(r),
-                    width(reply->message), reply->message.data);
+        return FAIL(b, EXIT_DENIED,
+                    "--group needs an operator of every cell, and the cell at %s refuses: %.*s",
+                    remote_endpoints(r), width(reply->message), reply->message.data);
     }
     return remote_refused(r, reply);
 }
@@ -191,6 +193,18 @@ static enum exit_code ask(struct group_backup *b, const struct cut_action *actio
     return code;
 }
 
+/* `reply` is NULL if none came. */
+static void note_failure(struct member *m, const struct wire_reply *reply)
+{
+    if (reply == NULL) {
+        snprintf(m->why, sizeof m->why, "%s", remote_trouble(m->remote));
+    } else if (reply->error != WIRE_OK) {
+        snprintf(m->why, sizeof m->why, "%.*s", width(reply->message), reply->message.data);
+    } else {
+        snprintf(m->why, sizeof m->why, "it sends a different snapshot, as for another backup");
+    }
+}
+
 /* Requests and stores the cell's next piece.  `ret_stored` is false if the master doesn't answer,
  * or doesn't have the snapshot. */
 static enum exit_code fetch_piece(struct group_backup *b, struct member *m, uint64_t wait_ms,
@@ -204,6 +218,7 @@ static enum exit_code fetch_piece(struct group_backup *b, struct member *m, uint
     if (answered && reply.error == WIRE_DENIED) {
         return refuse_reply(b, m->remote, &reply);
     }
+    note_failure(m, answered ? &reply : NULL); /* A stored piece may be too old for the cut. */
     return !*ret_stored || transfer_store(&m->transfer, reply.piece, why)
                ? EXIT_DONE
                : FAIL(b, EXIT_OTHER, "the cell %s: %s", m->name, why);
@@ -232,9 +247,9 @@ static const char *obstacle_text(enum cut_obstacle obstacle)
         [CUT_SILENT] = "has no master that answers",
         [CUT_MAP_CHANGE] = "has an unfinished change of the map; see: lockctl group show",
         [CUT_MIGRATION] = "has an unfinished move; see: lockctl group show",
-        [CUT_RESERVED] = "has an undecided cross-cell transaction; see: lockctl status",
+        [CUT_RESERVED] = "has an undecided cross-cell transaction; see: lockctl health --group",
         [CUT_SLOW] = "is too slow; try again with a longer --timeout",
-        [CUT_NO_SNAPSHOT] = "can't begin a snapshot while it sends an older one; try again later",
+        [CUT_NO_SNAPSHOT] = "didn't begin a snapshot",
         [CUT_DISTURBED] = "has begun transactions or moves during the pause; try again",
     };
     return texts[obstacle];
@@ -247,7 +262,17 @@ static enum exit_code consider(struct group_backup *b, const struct cut_action *
     const struct member *m = &b->members[failure->cell];
     const bool is_silent = failure->obstacle == CUT_SILENT;
     const char *text = obstacle_text(failure->obstacle);
-    if (clock_now_ms() >= deadline_ms || (is_silent && remote_is_refused(m->remote))) {
+    if (is_silent && remote_is_refused(m->remote)) {
+        return FAIL(b, EXIT_UNAVAILABLE, "no backup was written; the cell %s: %s", m->name,
+                    remote_trouble(m->remote));
+    }
+    if (failure->obstacle == CUT_NO_SNAPSHOT && clock_now_ms() >= deadline_ms) {
+        return FAIL(b, EXIT_AGAIN,
+                    "no backup was written, because the cell %s %s: %s; try again later, or with "
+                    "a longer --timeout",
+                    m->name, text, m->why);
+    }
+    if (clock_now_ms() >= deadline_ms) {
         return FAIL(b, is_silent ? EXIT_UNAVAILABLE : EXIT_AGAIN,
                     "no backup was written, because the cell %s %s%s%s", m->name, text,
                     is_silent ? ": " : "", is_silent ? remote_trouble(m->remote) : "");
@@ -317,8 +342,8 @@ static enum exit_code fetch(struct group_backup *b)
             return code;
         }
         print_error(b->ctl, /* name= */ NULL,
-                    "the cell %s has lost its snapshot, as when its master changes; %s",
-                    b->members[lost].name,
+                    "the cell %s has lost its snapshot, as when its master changes (%s); %s",
+                    b->members[lost].name, b->members[lost].why,
                     tries < TRANSFERS_MAX ? "beginning again" : "no backup was written");
         if (tries == TRANSFERS_MAX) {
             return EXIT_AGAIN;
@@ -344,18 +369,20 @@ static enum exit_code finish_files(struct group_backup *b)
 }
 
 /* Reports the good backup to each cell, for its metric.  A failure doesn't fail the backup. */
-static void report_to_cells(const struct group_backup *b)
+static void report_to_cells(struct group_backup *b)
 {
-    for (const struct member *m = b->members; m < b->members + b->map.cells_count; m++) {
+    for (struct member *m = b->members; m < b->members + b->map.cells_count; m++) {
         struct wire_request request = remote_request(OP_CELL_BACKUP);
         struct wire_reply reply;
         request.stored_age_ms =
             (uint32_t)min_of(clock_now_ms() - b->start_ms + 1, (uint64_t)WIRE_AGE_MS_MAX);
-        if (!remote_call(m->remote, &request, b->ctl->timeout_ms, &reply) ||
-            reply.error != WIRE_OK) {
+        const bool answered = remote_call(m->remote, &request, b->ctl->timeout_ms, &reply);
+        if (!answered || reply.error != WIRE_OK) {
+            note_failure(m, answered ? &reply : NULL);
             print_error(b->ctl, /* name= */ NULL,
-                        "the cell %s hasn't recorded this backup, so its metric shows an older one",
-                        m->name);
+                        "the cell %s hasn't recorded this backup, so its metric shows an older "
+                        "one: %s",
+                        m->name, m->why);
         }
     }
 }
@@ -393,7 +420,7 @@ static void print_result(const struct group_backup *b)
     print_line(object);
 }
 
-static enum exit_code publish(const struct group_backup *b)
+static enum exit_code publish(struct group_backup *b)
 {
     const struct group_backup_target *target = b->target;
     struct backup_facts facts = b->members[0].transfer.facts;
