@@ -32,10 +32,22 @@ static bool is_disk_full(const char *folder)
     return statvfs(folder, &disk) == 0 && (uint64_t)disk.f_bavail * disk.f_frsize < 1u << 20;
 }
 
+/* A new store on a full disk is left with an incomplete one. */
+static bool has_ballast(const struct config *config)
+{
+    char path[CONFIG_PATH_MAX + 32];
+    struct stat file;
+    snprintf(path, sizeof path, "%s/ballast", config->data_dir);
+    return stat(path, &file) == 0 && file.st_size >= 16 << 20;
+}
+
 bool boot_fail_store(char ret_error[BOOT_ERROR_MAX], const struct config *config,
                      enum store_rc rc, const char *detail)
 {
-    if (rc == STORE_IO && *detail != '\0' && is_disk_full(config->data_dir)) {
+    const bool is_full = rc == STORE_IO && *detail != '\0' && is_disk_full(config->data_dir);
+    if (is_full && !has_ballast(config)) {
+        snprintf(ret_error, BOOT_ERROR_MAX, "%s; the disk is full: free some space", detail);
+    } else if (is_full) {
         snprintf(
             ret_error, BOOT_ERROR_MAX,
             "%s; the disk is full: free some space, or delete %s/ballast, a file of 16 MiB kept "

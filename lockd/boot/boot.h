@@ -74,6 +74,7 @@ struct boot_new_cell {
     uint64_t first_revision; /* The new cell's first revision. */
     uint64_t sessions;       /* Sessions that ended with the old cell. */
     uint64_t group_backup;   /* The id of the group backup that it comes from; 0: none. */
+    uint32_t id_max;         /* A further replica needs a higher id. */
     uint32_t closed_ms;      /* No lock is granted for this time. */
     bool is_empty;           /* No state was left. */
     bool has_first_lists;    /* So it got those of the configured first administrator. */

@@ -103,7 +103,7 @@ static void print_credentials(const char *file, const struct boot_new_cell *new_
     }
     if (all->are_revoked) {
         printf("      Issue new ones, with a certificate or at the local socket: "
-               "lockctl credential create\n");
+               "lockctl credential create --file FILE PRINCIPAL\n");
     } else {
         printf("      Revoke again what was revoked since: lockctl credential revoke PRINCIPAL\n"
                "      Or revoke all, while this replica is stopped and the only member: lockd "
@@ -171,11 +171,12 @@ static void print_new_cell(const struct config *config, const char *file,
     printf("Next: stop what is left of the old cell; its members can't come back with their "
            "stores.\n"
            "      Start this replica's service, or: lockd --config %s\n"
-           "      For each further replica, with an empty data_dir: lockd init --join --config "
-           "ITS-FILE, start it, and lockctl member add ID HOST:PORT.\n"
+           "      Give each further replica an empty data_dir, and an ID above %u in \"replica\" "
+           "and \"peers\".  Then, one at a time: lockd init --join --config ITS-FILE, start it, "
+           "and as an operator: lockctl member add ID HOST:PORT, with its address in \"peers\".\n"
            "      In a cell of lockctl setup, instead --remove all other hosts, and --add new "
            "ones.\n",
-           file);
+           file, new_cell->id_max);
 }
 
 bool command_recover(const struct config *config, const char *file, bool force,

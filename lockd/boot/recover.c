@@ -142,7 +142,8 @@ static bool suggest_other_data(const struct config *config, bool has_rows,
     size_t size = strlen(ret_error);
     snprintf(before, sizeof before, "%s/store.db.before", config->data_dir);
     snprintf(ret_error + size, BOOT_ERROR_MAX - size,
-             "\nUse the store of another replica, or a backup with `lockd restore`.");
+             "\nUse the store of another replica, or a backup: move the files out of data_dir, and "
+             "run `lockd restore BACKUP --config FILE`.");
     size = strlen(ret_error);
     if (boot_has_file(config, "store.db.rescued")) {
         snprintf(ret_error + size, BOOT_ERROR_MAX - size,
@@ -151,8 +152,8 @@ static bool suggest_other_data(const struct config *config, bool has_rows,
     }
     if (has_rows) {
         snprintf(ret_error + size, BOOT_ERROR_MAX - size,
-                 "  If there is none, `lockd recover --salvage --force --config FILE` makes a "
-                 "cell of what can still be read, and lists what is lost.  `lockdump --copy %s "
+                 "  If you have neither, `lockd recover --salvage --force --config FILE` makes "
+                 "a cell of what can still be read, and lists what is lost.  `lockdump --copy %s "
                  "OUT` only saves it.",
                  config->data_dir);
         size = strlen(ret_error);
@@ -260,6 +261,7 @@ static bool make_store(const struct recovery *recovery, struct paxos_members *me
         return false;
     }
     keep_only_member(members, identity.replica, identity.identity);
+    ret_cell->id_max = members->id_max;
     const struct paxos_hard hard = {
         .round_max = round, .cell = ret_cell->cell, .members = *members};
     const struct lease_position position = lease_position(recovery->state);
@@ -297,6 +299,12 @@ static bool apply_group(const struct recovery *recovery, uint64_t id,
     if (group == NULL || (map != NULL && group_is_word(map->name, group))) {
         return true;
     }
+    if (strcmp(group, "local") == 0 || strcmp(group, ".") == 0 || strcmp(group, "..") == 0) {
+        snprintf(ret_error, BOOT_ERROR_MAX,
+                 "--group: no group can have this name; give the one that `lockctl group show` "
+                 "prints at another cell");
+        return false;
+    }
     if (map != NULL && map->epoch > 1) { /* The first map may come from a mistyped --group. */
         snprintf(ret_error, BOOT_ERROR_MAX,
                  "--group: the data is from the group %.*s; correct the name, or omit the option",
@@ -313,8 +321,8 @@ static bool apply_group(const struct recovery *recovery, uint64_t id,
                               recovery->wall_ms) ||
            refuse(ret_error, recovery,
                   "the data has a node named " GROUP_FILE ", which a group needs for its map; omit "
-                  "--group, keep clients away, delete the node, and run `lockctl group add "
-                  "--restored`");
+                  "--group, keep clients away, start the cell, delete the node, and run `lockctl "
+                  "--endpoints SURVIVING-CELL group add --restored THIS-CELL`");
 }
 
 /* -------------------------------------------------------------------- recover */
