@@ -185,7 +185,9 @@ def _() -> None:
         file = cell.folder / "f"
 
         def refusal(status: int, *options: object, principal: str = ADMIN) -> str:
-            done = cell.lockctl("--timeout", "3s", *options, "backup", file, principal=principal)
+            waits = status == UNAVAILABLE and len(cell.running()) < 3  # For the missing replica.
+            done = cell.lockctl("--timeout", "3s" if waits else "40s", *options, "backup", file,
+                                principal=principal)
             assert b"no replica sent" not in done.stderr and not file.exists(), done
             return fails(status, done)
 
