@@ -311,6 +311,8 @@ static bool apply_group(const struct recovery *recovery, uint64_t id,
                  (int)map->name.size, (const char *)map->name.data);
         return false;
     }
+    /* The group knows the lost cell's id, not that of the cell with the mistyped name. */
+    id = map != NULL ? map->cells[0].id : id;
     const struct config *config = recovery->config;
     const struct config_listener *port = &config->listeners[0];
     const char *address = port->advertise[0] != '\0' ? port->advertise : port->listen;

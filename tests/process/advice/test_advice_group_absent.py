@@ -62,9 +62,11 @@ def readmit_despite_a_typo_and_a_second_loss(stack: contextlib.ExitStack) -> Sto
     east, west, _ = group.cells.values()
     replica = west.replicas[0]
     group.start()
-    ok(west.lockctl("put", "west", "west"))
+    ok(west.lockctl("put", "/ls/local/west", "west", "/ls/local/moved", "old"))
     ok(replica.lockctl("backup", west.folder / "backup"))
     form(group)
+    group.ctl("group", "pin", "moved", "east")
+    group.ctl("put", "moved", "moved")
     group.kill("north")
 
     restore(west, west.folder / "backup", "--group", "prdo")
@@ -81,7 +83,7 @@ def readmit_despite_a_typo_and_a_second_loss(stack: contextlib.ExitStack) -> Sto
     silence(stack, group["north"])
     yield command(said.replace("...", ""), "lockctl group add", RESTORED=west.endpoints,
                   CELL="north"), east
-    check_serves(east, "east", "west")
+    check_serves(east, "east", "west", "moved")
 
     done = east.admin("group", "add", west.endpoints, "--acls-from", "west")
     said = told(done, "--acls-from had no effect")
