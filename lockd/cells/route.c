@@ -25,6 +25,8 @@ enum {
     CONNECT_MS = 500,
     /* The memory that liblockd needs for each queued message, in addition to the message itself. */
     CALL_BYTES = 2048,
+    /* How long a failure of TLS explains a silence.  It outlasts a round of all endpoints. */
+    REFUSAL_MS = 10000,
 };
 
 /* A raw engine borrows what a request points at. */
@@ -64,6 +66,13 @@ struct route {
     enum route_state state;
     bool failed; /* A message has failed since the last route_check(). */
     char why[ROUTE_WHY_MAX];
+    /* The last failure of TLS.  While one replica of the other cell is down, the engine's last
+     * error is often about that replica, and hides that all others refuse this one. */
+    struct {
+        enum tls_fault fault;
+        uint64_t at_ms;
+        char error[ROUTE_WHY_MAX];
+    } refusal;
 };
 
 __attribute__((format(printf, 4, 5))) static void
@@ -78,6 +87,80 @@ fail(struct route *r, uint64_t now_ms, enum route_state state, const char *forma
     r->state = state;
     r->failed = true;
     r->retry_ms = now_ms + ROUTE_LOCKOUT_MS;
+}
+
+static void fail_denied(struct route *r, uint64_t now_ms, const char *detail)
+{
+    if (r->tls.credential != NULL) {
+        fail(r, now_ms, ROUTE_LOCKED_OUT,
+             "access is denied (%s); \"other_cells\" needs a new credential: lockctl "
+             "credential create --file FILE lockd://%s/replica/1",
+             detail, r->self);
+    } else if (r->context != NULL && tls_context_is_read_only(r->context)) {
+        fail(r, now_ms, ROUTE_LOCKED_OUT,
+             "access is denied, because this replica's certificate is read-only; use lockctl "
+             "setup --promote, or give it a voter's certificate: lockctl cert replica %s ID HOST",
+             r->self);
+    } else {
+        fail(r, now_ms, ROUTE_LOCKED_OUT,
+             "access is denied (%s); unless that cell is older than 0.4.0, it doesn't recognize "
+             "this client as a replica; in \"other_cells\", use a replica's credential, or a "
+             "certificate from: lockctl cert replica %s ID HOST",
+             detail, r->self);
+    }
+}
+
+/* `error` is the reason for which a connection has ended, and `fault` its kind. */
+static void fail_to_connect(struct route *r, uint64_t now_ms, enum route_state state,
+                            const char *error, enum tls_fault fault)
+{
+    if (fault == TLS_FAULT_OWN_REFUSED || fault == TLS_FAULT_OWN_EXPIRED) {
+        fail(r, now_ms, state,
+             "%s; give this replica a new certificate from the group's CA: lockctl cert replica "
+             "%s ID HOST",
+             error, r->self);
+    } else if (fault == TLS_FAULT_CERTIFICATE &&
+               (strstr(error, "expired") != NULL || strstr(error, "revoked") != NULL)) {
+        fail(r, now_ms, state,
+             "%s; give that replica a new certificate: lockctl cert replica %s ID HOST", error,
+             r->name);
+    } else if (fault == TLS_FAULT_WRONG_NAME) {
+        fail(r, now_ms, state,
+             "%s; correct \"tls_name\" in \"other_cells\", or give that replica a certificate for "
+             "the missing name: lockctl cert replica %s ID HOST",
+             error, r->name);
+    } else if (fault == TLS_FAULT_UNTRUSTED) {
+        fail(r, now_ms, state,
+             "%s; all cells need the same CA, so correct \"ca\" here, or give that replica a "
+             "certificate from it: lockctl cert replica %s ID HOST",
+             error, r->name);
+    } else if (fault == TLS_FAULT_CERTIFICATE) {
+        fail(r, now_ms, state, "%s", error);
+    } else {
+        /* After a semicolon, the other cell's refusal has advice for users of lockctl. */
+        fail(r, now_ms, state,
+             "%.*s; make \"other_cells\" in lockd.conf(5) match the \"tls\" of that port",
+             (int)strcspn(error, ";"), error);
+    }
+}
+
+static void fail_silent(struct route *r, uint64_t now_ms)
+{
+    const char *error = engine_last_error(r->engine);
+    if (r->refusal.fault != TLS_FAULT_NONE && now_ms - r->refusal.at_ms < REFUSAL_MS) {
+        fail_to_connect(r, now_ms, ROUTE_SILENT, r->refusal.error, r->refusal.fault);
+    } else if (strstr(error, "read-only certificate") != NULL) {
+        fail(r, now_ms, ROUTE_SILENT,
+             "no master answers (%s); if that replica is the master, use lockctl setup --promote, "
+             "or give it a voter's certificate: lockctl cert replica %s ID HOST",
+             error, r->name);
+    } else if (strstr(error, "too many c") != NULL) {
+        fail(r, now_ms, ROUTE_SILENT, "%.*s; if that lasts, raise \"clients_max\" in that cell",
+             (int)strcspn(error, ";"), error);
+    } else {
+        fail(r, now_ms, ROUTE_SILENT, "no master answers (%s); see `lockctl group show`",
+             error[0] != '\0' ? error : "no answer in time");
+    }
 }
 
 /* -------------------------------------------------------------------- client */
@@ -110,16 +193,11 @@ static bool take_receipt(struct route *r, uint64_t now_ms, const struct lockd_an
     if (answer->rc == LOCKD_OK || (answer->rc == LOCKD_E_INVALID && r->reader.answered != NULL)) {
         r->state = ROUTE_WORKS;
         r->failed = false;
+        r->refusal.fault = TLS_FAULT_NONE;
     } else if (answer->rc == LOCKD_E_INVALID) {
         fail(r, now_ms, ROUTE_REFUSED, "%s", answer->detail);
-    } else if (answer->rc == LOCKD_E_DENIED && r->reader.answered != NULL) {
-        fail(r, now_ms, ROUTE_LOCKED_OUT,
-             "access is denied; upgrade that cell if it is older than 0.4.0, or see "
-             "\"other_cells\" in lockd.conf(5)");
-        return false;
     } else if (answer->rc == LOCKD_E_DENIED) {
-        fail(r, now_ms, ROUTE_LOCKED_OUT,
-             "access is denied, because %s; see \"other_cells\" in lockd.conf(5)", answer->detail);
+        fail_denied(r, now_ms, answer->detail);
         return false;
     } else if (answer->rc == LOCKD_E_PROTOCOL) {
         fail(r, now_ms, ROUTE_LOCKED_OUT,
@@ -173,10 +251,9 @@ static void take_events(struct route *r, uint64_t now_ms)
              engine_last_error(r->engine), r->name);
         admitted = false;
     } else if (admitted && engine_is_refused(r->engine)) {
-        fail(r, now_ms, ROUTE_LOCKED_OUT,
-             "%s; all cells need TLS with the same CA, or none; see \"other_cells\" in "
-             "lockd.conf(5)",
-             engine_last_error(r->engine));
+        const char *error = engine_last_error(r->engine);
+        fail_to_connect(r, now_ms, ROUTE_LOCKED_OUT, error,
+                        strcmp(error, r->refusal.error) == 0 ? r->refusal.fault : TLS_FAULT_NONE);
         admitted = false;
     }
     if (!admitted) {
@@ -191,7 +268,14 @@ static void on_ready(struct ev_loop *ev, ev_io *io, int events)
     struct route *r = io->data;
     driver_look(&r->driver, r->engine);
     driver_turn(&r->driver, r->engine);
-    take_events(r, clock_boottime_ms());
+    const uint64_t now_ms = clock_boottime_ms();
+    if (r->driver.shared.fault != TLS_FAULT_NONE) {
+        r->refusal.fault = r->driver.shared.fault;
+        r->refusal.at_ms = now_ms;
+        snprintf(r->refusal.error, sizeof r->refusal.error, "%s", engine_last_error(r->engine));
+        r->driver.shared.fault = TLS_FAULT_NONE; /* A later error may not come from the driver. */
+    }
+    take_events(r, now_ms);
 }
 
 static void open_client(struct route *r, uint64_t now_ms)
@@ -210,13 +294,15 @@ static void open_client(struct route *r, uint64_t now_ms)
     }
     if (r->tls.credential != NULL &&
         !credential_read(r->tls.credential, r->tls.credential_text, error)) {
-        fail(r, now_ms, ROUTE_LOCKED_OUT, "%s; see \"other_cells\" in lockd.conf(5)", error);
+        fail(r, now_ms, ROUTE_LOCKED_OUT,
+             "%s; repair the file of \"credential\" in \"other_cells\"", error);
         return;
     }
     const enum lockd_rc rc = engine_new(&config, &r->engine);
     if (rc == LOCKD_E_INVALID) {
         fail(r, now_ms, ROUTE_LOCKED_OUT,
-             "the map has malformed or local endpoints for that cell; run `lockctl group add`");
+             "the map has malformed or local endpoints for that cell; correct them: lockctl group "
+             "add ENDPOINTS");
     } else if (rc != LOCKD_OK || driver_init(&r->driver, r->engine) != LOCKD_OK) {
         fail(r, now_ms, ROUTE_SILENT, "can't open a connection: %s", strerror(errno));
         engine_free(r->engine);
@@ -391,9 +477,7 @@ bool route_check(struct route *r, uint64_t now_ms)
         take_events(r, now_ms);
     }
     if (r->queued_bytes > 0 && now_ms - r->waits_since_ms >= ROUTE_SILENT_MS) {
-        const char *error = engine_last_error(r->engine);
-        fail(r, now_ms, ROUTE_SILENT, "no master answers (%s); see `lockctl group show`",
-             error[0] != '\0' ? error : "no answer in time");
+        fail_silent(r, now_ms);
         r->waits_since_ms = now_ms;
     }
     const bool failed = r->failed;

@@ -139,7 +139,7 @@ def _() -> None:
             answer = pair.write_from(home, "1")
             assert answer.startswith("not_possible"), answer
             assert "the cell west can't use the cell east" in answer and "CA" in answer, answer
-        assert b"same CA" in group.lockctl("health", endpoints=west.endpoints).stdout
+        assert b"group's CA" in group.lockctl("health", endpoints=west.endpoints).stdout
         assert west.replicas[0].log().count("relay.failed") == 1
 
         for field in ("cert", "key"):

@@ -271,7 +271,7 @@ static void refusals_name_their_cause_until_they_end(void **state)
         const char *why;
         bool locked_out;
     } rows[] = {
-        {WIRE_DENIED, "east can't use the cell west: access is denied, because its reason", true},
+        {WIRE_DENIED, "east can't use the cell west: access is denied (its reason)", true},
         {WIRE_METHOD_NOT_FOUND, "too old", true},
         {WIRE_NOT_POSSIBLE, "west: its reason", false},
     };
