@@ -14,6 +14,7 @@
 #include "lockd/os/clock.h"
 #include "lockd/os/trace.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -179,8 +180,8 @@ void loop_log_waiting(struct loop *l, uint64_t now_ms)
         trace_event(TRACE_WARN, "group.waiting",
                     trace_text("reason", "the cell was down, and serves no client until another "
                                          "cell confirms that it is still a member"),
-                    trace_text("advice", "start the other cells; if nobody has removed or replaced "
-                                         "this cell: lockctl group confirm"));
+                    trace_text("advice", "start the other cells; or, only if nobody has begun to "
+                                         "remove or replace this cell: lockctl group confirm"));
         l->logged_waiting = true;
     } else if (!is_waiting) {
         trace_event(TRACE_INFO, "group.wait_ended", trace_text("cell", l->config->cell));
@@ -190,13 +191,19 @@ void loop_log_waiting(struct loop *l, uint64_t now_ms)
 
 const char *loop_line_warning(const struct loop *l)
 {
+    static char text[LOOP_WARNING_MAX]; /* Only the loop's thread asks for warnings. */
     const struct lease_state *state = service_state(l->service);
-    return lease_group_map(state) != NULL &&
-                   group_is_over_line(lease_position(state).revision, clock_wall_ms())
-               ? "the group's fencing tokens are ahead of the clock, so a restore of the group "
-                 "would lower them; check the clocks, or else note the revision in `lockctl "
-                 "status`, and add 2^41 to it for --above of the next recovery"
-               : NULL;
+    const uint64_t revision = lease_position(state).revision;
+    if (lease_group_map(state) == NULL || !group_is_over_line(revision, clock_wall_ms())) {
+        return NULL;
+    }
+    /* The number leaves room for 2^41 further writes, and is rounded so that the text is stable. */
+    snprintf(text, sizeof text,
+             "the group's fencing tokens are ahead of the clock, so a restore of the group would "
+             "lower them; check the clocks, or else note this option for the next `lockctl group` "
+             "that readmits or gives up a cell: --above %" PRIu64,
+             ((revision >> 40) + 3) << 40);
+    return text;
 }
 
 static bool map_lists_own_port(const struct loop *l)

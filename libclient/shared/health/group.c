@@ -116,8 +116,13 @@ static void add_map(struct judgement *j, struct health_cell *cell)
     if (master->group_sealed) {
         health_add_seal(j->h);
     } else if (cell->is_listed) {
-        health_add(j->h, 0, "its map has epoch %" PRIu64 " instead of %" PRIu64 ": %s",
-                   master->group_epoch, j->group->epoch, "lockctl group move");
+        health_add(j->h, 0,
+                   "its map has epoch %" PRIu64 " instead of %" PRIu64
+                   "; run `lockctl group move`; if that fails, and the cell with the older map "
+                   "runs on an old copy of its disks, stop that cell, run `lockd recover --force "
+                   "--config FILE` for one replica, start that one, and readmit it: lockctl group "
+                   "add ENDPOINTS",
+                   master->group_epoch, j->group->epoch);
     }
     if (!cell->is_listed) {
         health_add(j->h, 0,

@@ -26,7 +26,7 @@ bool health_add_membership(struct health *h, const struct wire_status *master)
     if (master->group_restored) {
         health_add_command(h,
                            "the cell was restored, and serves no name until its group adds it "
-                           "again: ",
+                           "again; run this with a surviving cell, if any, as --endpoints: ",
                            "lockctl group add ENDPOINTS");
     } else if (master->group_given_up && master->znodes > 0) {
         health_add(h, 0,
@@ -53,7 +53,8 @@ bool health_add_membership(struct health *h, const struct wire_status *master)
     } else if (master->group_removed && !master->group_sealed) {
         health_add(h, 0,
                    "the cell was removed from the group %.*s, and only forwards clients: stop "
-                   "it when all have the endpoints of another cell",
+                   "it when no client, load balancer or DNS name has its endpoints any more; a "
+                   "client with --only-given needs the cell that now has its names",
                    health_width(master->group), master->group.data);
     } else {
         return false;
@@ -90,8 +91,6 @@ bool health_add_move(struct health *h, const struct wire_status *master)
 
 bool health_add_reservation(struct health *h, const struct wire_status *master)
 {
-    static const char next_step[] =
-        "start that cell, or let the two masters reach each other: ";
     if (master->reservations == 0 || master->reserved_ms < RESERVED_MS) {
         return false;
     }
@@ -105,10 +104,8 @@ bool health_add_reservation(struct health *h, const struct wire_status *master)
     }
     health_add(h, 0,
                "a cross-cell transaction has reserved names for %.1f s, and waits for the "
-               "cell %.*s; %slockctl group show",
-               seconds, health_width(master->reserved_home), master->reserved_home.data,
-               next_step);
-    health_note_command(h, next_step);
+               "cell %.*s; start that cell, or let the two masters reach each other",
+               seconds, health_width(master->reserved_home), master->reserved_home.data);
     return true;
 }
 

@@ -3,18 +3,15 @@
 
 from __future__ import annotations
 
-import base64
-import contextlib
 import json
-import struct
 import threading
 import time
-from collections.abc import Iterator
 from typing import Any
 
 from harness import twophase
 from harness.cell import STEADY, Cell
 from harness.group import Group, administrator, look, wait_for_level
+from harness.orders import frozen, seal
 from harness.outcome import ok
 from harness.protection import ADMIN
 from harness.sessions import Session
@@ -22,8 +19,6 @@ from harness.tap import Threads, case, main, wait_for
 from harness.web import metrics
 
 HEALTHY, WEAK, DOWN = range(3)
-# enum group_step of lease/api/group_order.h.
-SEAL, ANNOUNCE, WITHDRAW, FREEZE = 6, 9, 10, 11
 
 
 def health(group: Group, *options: str, **how: Any) -> tuple[int, str]:
@@ -42,36 +37,6 @@ def wait_for_verdict(group: Group, status: int, *words: str, **how: Any) -> str:
 def states(group: Group, **how: Any) -> dict[str, str]:
     verdict = json.loads(health(group, "-o", "json", "--timeout", "4s", **how)[1])
     return {cell["name"]: cell["state"] for cell in verdict["cells"]}
-
-
-def order(cell: Cell, step: int, peer: int = 0, amount: int = 0, name: bytes = b"",
-          data: bytes = b"") -> None:
-    """Sends one order, as a mover does that dies afterwards."""
-    with administrator(cell) as client:
-        encoded = (struct.pack(">BB6QB", 1, step, look(client).cell, peer, 1, amount, 0, 1, 0)
-                   + struct.pack(">I", len(name)) + name + struct.pack(">I", len(data)) + data)
-        client.call("group.order", content_base64=base64.b64encode(encoded).decode())
-
-
-@contextlib.contextmanager
-def frozen(cell: Cell, peer: int, name: str) -> Iterator[None]:
-    """Acts as a mover that is alive, but makes no progress.  The master would withdraw the move of
-    a silent one."""
-    stopped, threads = threading.Event(), Threads()
-
-    def announce_again() -> None:
-        while not stopped.wait(0.5):
-            order(cell, ANNOUNCE, peer=peer, name=name.encode())
-
-    order(cell, ANNOUNCE, peer=peer, name=name.encode())
-    order(cell, FREEZE, peer=peer, amount=60000, name=name.encode())
-    threads.start(announce_again)
-    try:
-        yield
-    finally:
-        stopped.set()
-        threads.join()
-    order(cell, WITHDRAW)
 
 
 @case("a dead, hanging, restored or replaced cell fails the group",
@@ -133,10 +98,8 @@ def _() -> None:
         name = group.free_name(west, "d")
         group.ctl("mkdir", name)
         with administrator(east) as client:
-            east_id, epoch = look(client)[:2]
-            text = client.read("node.get", name="/ls/local/.group")["content"]
-        order(east, SEAL, amount=epoch,
-              data=text.replace(f"epoch {epoch}", f"epoch {epoch + 1}").encode())
+            east_id = look(client).cell
+        seal(east)
         with administrator(east) as client:
             client.call("node.put", name="/ls/local/acl/new", content="bob")
         with frozen(west, east_id, name):

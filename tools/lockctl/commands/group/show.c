@@ -164,18 +164,40 @@ static void advise_on_endpoints(const struct group_view *v, const struct row *ro
     }
 }
 
+static bool serves_any(const struct group_view *v)
+{
+    bool found = false;
+    for (uint32_t i = 0; i < v->count; i++) {
+        found = found || serves(&v->rows[i]) || v->rows[i].state == WAITING;
+    }
+    return found;
+}
+
+/* Returns the restored cell that an unfinished map change puts in a member's place, or NULL. */
+static const struct group_cell *successor_of(const struct group_view *v, const struct row *row)
+{
+    const struct group_cell *next =
+        v->sealed != NULL ? group_cell_by_name(v->sealed, row->entry->name) : NULL;
+    return next != NULL && next->id != row->entry->id ? next : NULL;
+}
+
 static void advise_on_cell(const struct group_view *v, const struct row *row)
 {
     const struct bytes name = row->entry->name, endpoints = row->entry->endpoints;
     const struct group_report *report = &row->cell->report;
-    if (row->trouble != NULL) {
+    if (successor_of(v, row) != NULL) {
+        advise(v,
+               "a restored cell is replacing %.*s, so never start the old one; if that doesn't "
+               "end, repeat the command, such as: lockctl group add %.*s",
+               SHOWN(name), SHOWN(successor_of(v, row)->endpoints));
+    } else if (row->trouble != NULL) {
         advise(v, "%.*s may be up, but refuses this client: %s", SHOWN(name),
                row->trouble);
     } else if (row->state == DOWN || row->state == REPLACED) {
         advise(
             v,
-            "%.*s %s: start it; or if it has new replicas or was restored, run 'lockctl group "
-            "add ENDPOINTS'; or, only if it is gone for good, give up its names: lockctl group "
+            "%.*s %s: if it has new replicas or was restored, run 'lockctl group add ENDPOINTS'; "
+            "otherwise start it; or, only if it is gone for good, give up its names: lockctl group "
             "remove %.*s --lost",
             SHOWN(name),
             row->state == DOWN ? "doesn't answer" : "has a different cell at its endpoints",
@@ -184,9 +206,11 @@ static void advise_on_cell(const struct group_view *v, const struct row *row)
         /* A single address may be a load balancer's, which the map would otherwise lose. */
         const bool is_one = memchr(endpoints.data, ',', endpoints.size) == NULL;
         advise(v,
-               "%.*s was restored, and serves nothing until you run: lockctl group add %.*s%s%.*s",
-               SHOWN(name), SHOWN(endpoints), is_one ? " --advertise " : "",
-               is_one ? (int)endpoints.size : 0, (const char *)endpoints.data);
+               "%.*s was restored, and serves nothing until you run%s: lockctl group add "
+               "%.*s%s%.*s",
+               SHOWN(name), serves_any(v) ? "" : " this with a surviving cell as --endpoints",
+               SHOWN(endpoints), is_one ? " --advertise " : "", is_one ? (int)endpoints.size : 0,
+               (const char *)endpoints.data);
     } else if (row->state == WAITING) {
         advise(v,
                "%.*s was down, and waits for the other cells: start them; or, only if nobody has "
@@ -217,8 +241,13 @@ static void advise_on_group(const struct group_view *v)
                   "backup, and name them in one command: lockctl group add ENDPOINTS...");
         return;
     }
+    bool is_readmitting = false;
     for (uint32_t i = 0; i < v->count; i++) {
         advise_on_cell(v, &v->rows[i]);
+        is_readmitting = is_readmitting || successor_of(v, &v->rows[i]) != NULL;
+    }
+    if (is_readmitting) {
+        return; /* `lockctl group move` can't finish that change. */
     }
     if (v->changing) {
         advise(

@@ -99,7 +99,7 @@ static const struct row rows[] = {
      HEALTH_HEALTHY,
      "1 voter",
      {"0: for 5.0 s, and waits for the cell east; start that cell, or let the two masters "
-      "reach each other: lockctl group show"}},
+      "reach each other"}},
     {"one of three is silent",
      {MASTER},
      {FINE(1), FINE(2), MEMBER(3, .heard = true, .heard_ms_ago = 700)},
