@@ -186,7 +186,10 @@ def _() -> None:
         east.replicas[0].kill()
         east.restart_killed()
         ok(east.lockctl("get", "/ls/prod/east"))  # Only its link can have confirmed it.
-        wait_for("the warning to end", lambda: b"can't use" not in health(east)().stdout, 20)
+        assert b'without "ca"' not in health(east)().stdout
+
+        # That port asks for no certificate, so the link in the other direction needs a credential.
+        assert "identify themselves" in told(health(west), "use a replica's credential")
 
 
 @case("a denial names the identity that is wrong, and how to get a replica's")
