@@ -90,14 +90,14 @@ static void a_minimal_file_is_enough(void **state)
 static void zookeeper_tolerates_stalls_unless_told_otherwise(void **state)
 {
     (void)state;
-#define PORT "{" BASE ", \"zookeeper\": {\"listen\": \"127.0.0.1:2181\"}"
+#define WITH_ZOOKEEPER "{" BASE ", \"zookeeper\": {\"listen\": \"127.0.0.1:2181\"}"
     static const struct {
         const char *text;
         uint32_t lease_ms, disk_ms;
-    } cases[] = {{PORT "}", 3400, 3400},
-                 {PORT ", \"master_lease_ms\": 500}", 500, 3400},
-                 {PORT ", \"disk_stall_ms\": 2000}", 3400, 2000},
-                 {PORT ", \"lease_reads\": true}", 500, 3400},
+    } cases[] = {{WITH_ZOOKEEPER "}", 3400, 3400},
+                 {WITH_ZOOKEEPER ", \"master_lease_ms\": 500}", 500, 3400},
+                 {WITH_ZOOKEEPER ", \"disk_stall_ms\": 2000}", 3400, 2000},
+                 {WITH_ZOOKEEPER ", \"lease_reads\": true}", 500, 3400},
                  {"{" BASE ", \"zookeeper\": false}", 500, 2000}};
     struct config config;
     char error[CONFIG_ERROR_MAX];
