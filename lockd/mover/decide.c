@@ -113,8 +113,11 @@ static void continue_after_change(struct mover *m)
     }
     choose_live_members(m, map);
     for (uint32_t i = 0; i < m->listing.count; i++) {
-        if (m->listing.peers[i]->cell.report.epoch != map->epoch) {
-            mover_retry(m, "the map keeps changing");
+        const struct mover_cell *cell = &m->listing.peers[i]->cell;
+        if (cell->report.epoch != map->epoch) {
+            mover_retry(m, "the map of the cell %.*s has epoch %llu instead of %llu",
+                        SHOWN(cell->name), (unsigned long long)cell->report.epoch,
+                        (unsigned long long)map->epoch);
             return;
         }
         if (mover_align_acls(m, m->listing.peers[i])) {
