@@ -13,6 +13,10 @@ test('manual', python,
      args: [files('../../tools/dev/check_manual.py'), meson.project_source_root()],
      suite: 'lint', protocol: 'tap')
 
+test('advice', python,
+     args: [files('../../tools/dev/check_advice.py'), meson.project_source_root()],
+     suite: 'lint', protocol: 'tap')
+
 # The generator of the library's manual pages.
 test('man3', python, args: ['-B', files('test_man3.py')], suite: 'lint')
 

@@ -92,6 +92,12 @@ if get_option('b_sanitize') == 'none'
                         'move_outgrows': ['group_moves', 'outgrows the memory'],
                         'move_payload': ['group_moves', 'than it could unpack']}
   unsanitized_needs = [process_needs, trace_shim_lib]
+  # Each case of these runs dozens of commands, and most wait for leases.
+  foreach name : ['backup', 'budgets', 'group', 'group_absent', 'group_backup', 'group_health',
+                  'group_health_lost', 'group_moves', 'group_recovery', 'group_restore',
+                  'group_targets', 'health', 'links', 'members', 'recover', 'setup']
+    unsanitized_tests += {'advice_' + name: ['advice_' + name]}
+  endforeach
   # These run programs in Python, which can't load a library with sanitizers by themselves.
   if is_variable('python_native')
     unsanitized_tests += {'recipes': ['recipes'], 'start': ['start'], 'sites': ['sites'],

@@ -5,9 +5,9 @@
     check_advice.py ROOT [SOURCE...]
 
 A test in tests/process/advice/ claims a message with told(..., "PHRASE"), where PHRASE is that
-message, or a part of it and of no other.  The files *.txt there list the messages that no test can
-follow, each as "PHRASE | REASON".  Errors in a command line aren't checked.  With SOURCE, only the
-files whose paths contain one of these texts are checked.  Prints TAP.
+message, or begins only that one, or is a part of no other.  The files *.txt there list the messages
+that no test can follow, each as "PHRASE | REASON".  Errors in a command line aren't checked.  With
+SOURCE, only the files whose paths contain one of these texts are checked.  Prints TAP.
 """
 
 import ast
@@ -79,7 +79,8 @@ def main() -> None:
     claimed, unclear = set(), []
     for claim in claims(root / "tests/process/advice"):
         texts = {message.text for message in messages if claim.text in message.text}
-        texts = {claim.text} & texts or texts
+        begun = {text for text in texts if text.startswith(claim.text)}
+        texts = {claim.text} & texts or begun or texts
         if len(texts) == 1:
             claimed |= texts
         else:

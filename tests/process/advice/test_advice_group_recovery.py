@@ -283,7 +283,7 @@ def _(stack: ExitStack) -> Steps:
 
     group.kill("east")
     start_waiting(west)
-    told(interrupt(west, "remove", "--lost", "east"), "or two cells will grant one lock")
+    told(interrupt(west, "remove", "--lost", "east"), "up, interrupt this command, or two cells")
     east.replicas[0].start()
     wait_for("west to retire", lambda: "group.given_up" in west.replicas[0].log(), 20)
     assert ok(west.lockctl("get", "west/file")) == "again"

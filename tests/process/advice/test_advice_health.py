@@ -48,7 +48,7 @@ def _():
     with Cell() as cell:
         first, second, third = cell.replicas
         cell.init()
-        told(health(cell)(), "no replica answers this client")
+        told(health(cell)(), "no replica answers this client; check on the replicas' machines")
         for replica in (first, second):
             replica.start()
             said = told(health(cell)(), "the cell is new, and serves once all its replicas run; if")
@@ -77,7 +77,7 @@ def _():
         lost.kill()
         cell.replicas.remove(lost)
         new = cell.new_replica(4)
-        said = told(health(cell), " NEW HOST:PORT")
+        said = told(health(cell), "lockctl member replace ")
         ok(obey(command(said, "lockctl member", NEW=4, HOST_PORT=new.peer), cell))
         told(health(cell), "was added and has not connected yet")
         cell.join(new)
@@ -145,7 +145,8 @@ def _():
         master.pause()
         wait_for("it to forget the master", lambda: "master_id" not in reader.status(), 20)
         told(page(reader), "this replica knows no master")
-        said = told(health(cell, "--timeout", "3s", endpoints=reader.client), "no master serves, so")
+        said = told(health(cell, "--timeout", "3s", endpoints=reader.client),
+                    "no master serves, so")
         assert "follows a master" not in said, said
         master.resume()
         wait_clean(cell, 1)

@@ -278,7 +278,8 @@ def configure_by_hand(site, ids):
     ok(site.shell("lockctl cert --dir tls ca; lockctl cert --dir tls client alice"))
     for id, machine in zip(ids, machines):
         own = machine.root / "etc/lockd/tls"
-        ok(site.shell(f"lockctl cert --dir tls replica a {id} {site.address} lb.example '*.example';"
+        ok(site.shell(f"lockctl cert --dir tls replica a {id} {site.address} lb.example "
+                      "'*.example';"
                       f"mkdir -p {own} {machine.root}/var/lib/lockd {id};"
                       f"cp tls/ca.pem tls/crl.pem tls/replica-{id}.* {own}"))
         files = {"cert": f"{own}/replica-{id}.pem", "key": f"{own}/replica-{id}.key",
@@ -328,11 +329,13 @@ def _():
         new = json.loads(machines[0].config.read_text())
         for config in (new, original):
             for fields in (config, config["zookeeper"]):
-                assert fields.pop("tls").get("crl", "").endswith("/lockd/crl.pem") == (config is new)
+                crl = fields.pop("tls").get("crl", "")
+                assert crl.endswith("/lockd/crl.pem") == (config is new)
             del config["peer_tls"]
         assert new == original, new
 
-        (site.folder / "a/settings.json").write_text(json.dumps({**settings, "operators": "admins"}))
+        settings["operators"] = "admins"
+        (site.folder / "a/settings.json").write_text(json.dumps(settings))
         follow(site, ok(setup(site, "--renew --balancer lb.example --balancer x.example")))
         ok(site.admin("lockctl --tls-name x.example whoami"))
         machines[1].wipe()

@@ -122,7 +122,7 @@ def _():
 
 @case("a read replica joins, returns only under a new id if it lost its disk, and is promoted")
 def _():
-    add, promote = blocks(section("operating/maintain.md", "Read replicas"), "sh")
+    add, reissue, promote = blocks(section("operating/maintain.md", "Read replicas"), "sh")
     with running_cell() as (site, machines):
         far = site.machine()
         host, port = far.host.split(":")
@@ -141,6 +141,9 @@ def _():
         for machine in (far, *machines):  # The others get the revocation of its old certificate.
             machine.install()
         wait_following()
+        ok(site.shell(reissue.replace("10.0.0.4", far.host)))
+        for machine in (far, *machines):
+            machine.install()
         ok(site.admin(promote.replace("4", "5")))
         site.wait_healthy(4)
 

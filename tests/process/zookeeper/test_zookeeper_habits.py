@@ -13,7 +13,8 @@ from harness.znodes import connect, is_expired, serving_cell
 
 # A subject for openssl(1); as OpenJDK 17 prints it; and as release 0.4.0 stored it.
 SUBJECTS = [
-    ("/O=Example/CN=app/emailAddress=a@b.c", "1.2.840.113549.1.9.1=#16056140622e63,CN=app,O=Example",
+    ("/O=Example/CN=app/emailAddress=a@b.c",
+     "1.2.840.113549.1.9.1=#16056140622e63,CN=app,O=Example",
      "emailAddress=a@b.c,CN=app,O=Example"),
     ("/street=1 Main St/serialNumber=42/CN=app", "CN=app,2.5.4.5=#13023432,STREET=1 Main St",
      "CN=app,serialNumber=42,street=1 Main St"),
