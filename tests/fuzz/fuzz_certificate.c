@@ -2,7 +2,8 @@
  *
  * The names in a client's certificate, and the patterns of `identities`.  A client gets the
  * principal of a pattern exactly if one of its names matches.  Else it is refused or gets a valid
- * principal, which is never root.  Names for messages are printable.
+ * principal, which is never root.  A read-only certificate is never a replica's.  Names for
+ * messages are printable.
  *
  * Input: a pattern ended by a 0, the size of the common name and that name, and then the
  * extension subjectAltName in DER.
@@ -25,6 +26,13 @@ bool __wrap_tls_stream_name(const struct tls_stream *stream, size_t at, char *re
 {
     (void)stream;
     return tls_certificate_name(certificate, at, ret_name);
+}
+
+X509 *__wrap_tls_peer_certificate(const struct tls_stream *stream);
+X509 *__wrap_tls_peer_certificate(const struct tls_stream *stream)
+{
+    (void)stream;
+    return certificate;
 }
 
 static void make_certificate(struct bytes common, struct bytes extension)
@@ -75,7 +83,9 @@ static void identify(const struct config *config)
     const bool known = certificates_identify(config, /* stream= */ NULL, &who, error);
     assert(known ? config_is_principal(who.principal) && strcmp(who.principal, LEASE_ROOT) != 0
                  : is_message(error, sizeof error) && is_printable(error));
-    if (config->identities_count == 1) {
+    if (tls_stream_is_read_only(/* stream= */ NULL, /* ret_uri= */ NULL)) {
+        assert(who.replica[0] == 0);
+    } else if (config->identities_count == 1) {
         const bool mapped = known && strcmp(who.principal, MAPPED) == 0;
         assert(mapped == has_matching_name(config->identities[0].name) ||
                has_matching_name(MAPPED));

@@ -266,8 +266,8 @@ def _():
             shutil.copy(other.folder / "client-eve.pem", authority.folder)
         before = {path: path.read_bytes() for path in authority.folder.iterdir()}
         for status, reason, *arguments in (
-                (USAGE, "ca, replica, client, revoke"),
-                (USAGE, "ca, replica, client, revoke", "server"),
+                (USAGE, "ca, replica, read-replica, client, revoke"),
+                (USAGE, "ca, replica, read-replica, client, revoke", "server"),
                 (CONFLICT, "a CA already exists", "ca"),
                 (CONFLICT, "there is no old CA", "drop-old-ca"),
                 (USAGE, "takes no arguments", "new-ca", "x"),
