@@ -4,8 +4,8 @@
     python3 tests/released/znode_sample.py LOCKD LOCKCTL RELEASE
 
 makes tests/released/znodes/RELEASE.tar.xz.  A sample has the store of a replica that was killed,
-with znodes in its tables and in its log; a backup; and answers.json, what the release itself
-answered about them.
+with znodes in its tables and in its log, and a session that has asked for a longer timeout; a
+backup; and answers.json, what the release itself answered about them.
 """
 
 import hashlib
@@ -24,8 +24,8 @@ PASSWORD = "team:secret"
 YEARS_MS = 30 * 365 * 24 * 3600 * 1000
 
 
-def connect(cell, session=zk.Session(0, zk.NO_PASSWORD)):
-    client = zk.Client(cell.replicas[0].zookeeper, session)
+def connect(cell, session=zk.Session(0, zk.NO_PASSWORD), **options):
+    client = zk.Client(cell.replicas[0].zookeeper, session, **options)
     client.ok(zk.add_auth("digest", PASSWORD))
     return client
 
@@ -57,7 +57,7 @@ def write_znodes(client, top):
 def make(target):
     with Cell(plain=True, **SETTINGS) as cell:
         replica = cell.start()
-        with connect(cell) as client:
+        with connect(cell, timeout_ms=50_000) as client:
             write_znodes(client, "/tables")
             in_backup = read_tree(client)
             done = cell.lockctl("backup", cell.folder / "backup", endpoints=replica.local)
@@ -69,7 +69,8 @@ def make(target):
             write_znodes(client, "/log")
             answers = {"in_backup": in_backup, "znodes": read_tree(client), "zxid": client.zxid,
                        "session": [client.session[0], client.session[1].hex()]}
-            replica.kill()
+            with connect(cell, client.session, timeout_ms=60_000):
+                replica.kill()
         (cell.folder / "answers.json").write_text(json.dumps(answers))
         with tarfile.open(target, "w:xz", preset=9) as archive:
             for path in ("answers.json", "backup", "1/store.db", "1/store.db-wal", "1/store.lock"):

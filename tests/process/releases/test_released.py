@@ -183,6 +183,8 @@ def check_znodes(archive):
         cell.replicas[0].start()
         cell.master()
         number, password = answers["session"]
+        stored = json.loads(cell.lockctl("-o", "json", "sessions").stdout)
+        assert stored["lease_ms"] == 60_000, stored
         with znode_sample.connect(cell, zk.Session(number, bytes.fromhex(password))) as client:
             assert znode_sample.read_tree(client) == answers["znodes"]
             assert client.ok(zk.create("/log/jobs/", kind=zk.SEQUENTIAL)) == "/log/jobs/0000000003"
