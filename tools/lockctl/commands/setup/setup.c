@@ -436,7 +436,7 @@ static const struct option_row setup_options[] = {
      .excludes = {"--add", "--remove", "--renew", "--update"},
      .help = "share the CA in the folder OTHER, which setup or cert has written; the cells of "
              "a group must share a CA"},
-    {"existing", SETS_FLAG(struct setup, existing),
+    {"existing", SETS_FLAG(struct setup, existing), .rank = 1,
      .excludes = {"--add", "--remove", "--renew", "--update"},
      .help = "take over a cell with TLS that you have configured by hand; each CONFIG is a copy "
              "of one replica's configuration"},
