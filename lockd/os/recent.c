@@ -27,3 +27,12 @@ bool recent_was_logged(struct recent *recent, uint64_t now_ms, const char *who,
     recent->entries[oldest].logged_ms = now_ms;
     return false;
 }
+
+bool recent_was_logged_from(struct recent *recent, uint64_t now_ms, const char *address,
+                            const char *reason)
+{
+    char host[ADDRESS_MAX] = "";
+    uint16_t port = 0;
+    (void)address_split(address, host, &port);
+    return recent_was_logged(recent, now_ms, host, reason);
+}

@@ -11,7 +11,7 @@
 #include "lockd/config/address.h"
 
 enum {
-    RECENT_MAX = 8,    /* Refusals that are recorded. */
+    RECENT_MAX = 32,   /* Refusals that are recorded. */
     RECENT_MS = 60000, /* Interval for logging the same refusal again. */
     RECENT_REASON_MAX = 256,
 };
@@ -27,5 +27,9 @@ struct recent {
 /* Was the same refusal logged recently?  If not, records it as logged now. */
 bool recent_was_logged(struct recent *recent, uint64_t now_ms, const char *who,
                        const char *reason);
+
+/* The same for the host of `address`, because a client has a different port each time. */
+bool recent_was_logged_from(struct recent *recent, uint64_t now_ms, const char *address,
+                            const char *reason);
 
 #endif

@@ -103,6 +103,16 @@ void conn_address(const struct conn *c, char ret_address[ADDRESS_MAX])
     }
 }
 
+void conn_log_refusal(const struct conn *c, uint64_t now_ms, const char *reason)
+{
+    char from[ADDRESS_MAX];
+    conn_address(c, from);
+    const bool logged = recent_was_logged_from(&c->all->refused, now_ms, from, reason);
+    trace_event(logged ? TRACE_DEBUG : TRACE_WARN, "client.refused",
+                trace_text("from", from[0] != '\0' ? from : "?"),
+                trace_text("principal", c->principal), trace_text("reason", reason));
+}
+
 void conn_await_request(struct conn *c)
 {
     c->no_request = true;
@@ -200,7 +210,9 @@ static const char *reason_to_close(const struct conn *c, uint64_t now_ms)
         return NULL; /* The client waits for this replica. */
     }
     if (!c->held && c->line_ms != 0 && now_ms - c->line_ms >= config->line_deadline_ms) {
-        return c->state == CONN_SHAKING ? "no TLS handshake in time" : "half a line";
+        return c->state == CONN_SHAKING ? "no TLS handshake in time"
+               : c->zookeeper           ? "only a part of a packet has arrived in time"
+                                        : "half a line";
     }
     if (conn_has_partner(c)) { /* Only the master knows whether requests are outstanding. */
         return conn_unsent(c) > 0 && now_ms - c->active_ms >= CONN_SESSION_IDLE_MS ? "idle" : NULL;
@@ -225,6 +237,9 @@ static void on_sweep(struct ev_loop *loop, ev_timer *timer, int events)
         conn_recheck(c, wall_s);
         const char *reason = reason_to_close(c, now_ms);
         if (reason != NULL) {
+            if (c->zookeeper && c->state != CONN_LINGERING) { /* Nothing tells such a client. */
+                conn_log_refusal(c, now_ms, reason);
+            }
             conn_kill(c, reason);
         } else if (c->state != CONN_SHAKING && c->in_size == 0 && conn_unsent(c) == 0 &&
                    now_ms - c->active_ms > 1000) {

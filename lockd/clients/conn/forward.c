@@ -163,9 +163,11 @@ static void fail(struct conn_forward *f, uint64_t now_ms)
     const bool is_refused = f->error != WIRE_OK && f->error != WIRE_UNAVAILABLE;
     explain_failure(f, &all->master.view);
     if (c->zookeeper || (all->master.view.master != 0 && !all->master.view.stopping)) {
-        const bool logged = recent_was_logged(&all->refused, now_ms, c->principal, f->detail);
         char from[ADDRESS_MAX];
         conn_address(c, from);
+        const bool logged = c->zookeeper
+                                ? recent_was_logged_from(&all->refused, now_ms, from, f->detail)
+                                : recent_was_logged(&all->refused, now_ms, "forward", f->detail);
         trace_event(logged ? TRACE_DEBUG : TRACE_WARN, "client.not_forwarded",
                     trace_text("principal", c->principal), trace_text("reason", f->detail),
                     trace_text("from", from));

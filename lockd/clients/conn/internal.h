@@ -272,6 +272,7 @@ void conn_kill_overdrawn(struct conn *c);     /* Closes it, because the buffers 
 /* conn.c */
 
 void conn_address(const struct conn *c, char ret_address[ADDRESS_MAX]); /* The client's, or "". */
+void conn_log_refusal(const struct conn *c, uint64_t now_ms, const char *reason);
 void conn_await_request(struct conn *c); /* Adds it to conns.without_request. */
 
 /* Adds an open connection that isn't read yet.  NULL: out of memory, and `fd` stays open. */

@@ -63,15 +63,14 @@ static size_t word_size(const char *data)
 
 static void refuse_length(struct conn *c, uint64_t now_ms, uint32_t length)
 {
-    struct conn_peer peer;
     const char *reason = c->packets == 0
                              ? "it doesn't speak ZooKeeper's protocol, or uses TLS on a plain port"
                              : "a packet is larger than 1 MiB";
-    const bool logged = recent_was_logged(&c->all->refused, now_ms, "zookeeper", reason);
-    describe_peer(c, &peer);
-    trace_event(logged ? TRACE_DEBUG : TRACE_WARN, "client.refused",
-                trace_text("from", peer.address), trace_text("reason", reason),
-                trace_number("bytes", length));
+    char from[ADDRESS_MAX];
+    conn_address(c, from);
+    const bool logged = recent_was_logged_from(&c->all->refused, now_ms, from, reason);
+    trace_event(logged ? TRACE_DEBUG : TRACE_WARN, "client.refused", trace_text("from", from),
+                trace_text("reason", reason), trace_number("bytes", length));
     conn_end_packets(c, now_ms);
 }
 

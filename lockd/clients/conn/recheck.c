@@ -55,10 +55,13 @@ bool conn_judge(struct conn *c)
     const char *refusal = lacks_tls(c) ? "replicas must use TLS" : refusal_at(c, c->port);
     refusal = refusal == NULL && is_forwarded(c) ? refusal_at(c, CONN_PORT_PEERS) : refusal;
     if (refusal != NULL) {
+        char from[ADDRESS_MAX];
+        conn_address(c, from);
         const bool logged =
             recent_was_logged(&c->all->refused, clock_boottime_ms(), "open", refusal);
         trace_event(logged ? TRACE_DEBUG : TRACE_WARN, "client.refused",
-                    trace_number("client", c->number), trace_text("reason", refusal));
+                    trace_number("client", c->number), trace_text("reason", refusal),
+                    trace_text("from", from));
         conn_kill(c, refusal);
     }
     return refusal == NULL;

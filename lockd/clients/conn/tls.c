@@ -166,20 +166,6 @@ static void update_sealed(struct conn *c)
     }
 }
 
-static void log_failure(const struct conn *c, uint64_t now_ms, const char *reason)
-{
-    char name[ADDRESS_MAX] = "?", host[ADDRESS_MAX] = "?";
-    uint16_t port = 0; /* Another one each time. */
-    struct address from = {.size = sizeof from.storage};
-    if (getpeername(c->fd, (struct sockaddr *)&from.storage, &from.size) == 0) {
-        address_format(&from, name);
-        (void)address_split(name, host, &port);
-    }
-    const bool logged = recent_was_logged(&c->all->refused, now_ms, host, reason);
-    trace_event(logged ? TRACE_DEBUG : TRACE_WARN, "client.refused", trace_text("from", name),
-                trace_text("principal", c->principal), trace_text("reason", reason));
-}
-
 /* Finds out who the client is.  False: it is refused. */
 static bool identify(struct conn *c, uint64_t now_ms)
 {
@@ -202,7 +188,7 @@ static bool identify(struct conn *c, uint64_t now_ms)
         return true; /* Its subject becomes an identity, and it gets no principal. */
     }
     if (!certificates_identify(all->config, c->tls, &who, error)) {
-        log_failure(c, now_ms, error);
+        conn_log_refusal(c, now_ms, error);
         conn_refuse_all(c, now_ms, WIRE_DENIED, error);
         return false;
     }
@@ -253,7 +239,7 @@ static void continue_handshake(struct conn *c, uint64_t now_ms)
         return;
     }
     if (got > 0 && c->tls == NULL && all->read_buffer[0] != TLS_FIRST_BYTE) {
-        log_failure(c, now_ms, "it doesn't speak TLS, which this port requires");
+        conn_log_refusal(c, now_ms, "it doesn't speak TLS, which this port requires");
         conn_refuse_all(c, now_ms, WIRE_DENIED,
                         "this port requires TLS; give the client the file of a CA, such as lockctl "
                         "--ca FILE");
@@ -295,7 +281,7 @@ static void on_step(void *owner, const void *content, size_t size)
     } else if (tls_stream_state(c->tls) == TLS_FAILED && conn_is_link(c)) {
         conn_kill(c, tls_stream_why(c->tls));
     } else if (tls_stream_state(c->tls) == TLS_FAILED) {
-        log_failure(c, now_ms, tls_stream_why(c->tls));
+        conn_log_refusal(c, now_ms, tls_stream_why(c->tls));
         conn_linger(c, now_ms);
     } else {
         on_shaken(c, now_ms, content, size);

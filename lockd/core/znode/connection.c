@@ -72,6 +72,12 @@ void zk_refuse(struct service *s, struct zk_connection *c, const char *reason)
     zk_close(s, c, reason);
 }
 
+void zk_dismiss(struct service *s, struct zk_connection *c)
+{
+    const bool is_new = c->state == ZK_OPENING || c->state == ZK_RESUMING;
+    (is_new ? zk_refuse : zk_close)(s, c, "this replica is no longer the master");
+}
+
 const char *zk_gate_refusal(const struct service *s)
 {
     static const char *const reasons[] = {

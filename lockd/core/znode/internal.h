@@ -246,6 +246,9 @@ void zk_connection_free(struct service *s, struct zk_connection *c);
 void zk_close(struct service *s, struct zk_connection *c, const char *reason);
 void zk_refuse(struct service *s, struct zk_connection *c, const char *reason);
 
+/* Closes it because the mastership has ended, which is a refusal if it isn't served yet. */
+void zk_dismiss(struct service *s, struct zk_connection *c);
+
 /* Returns why the cell's state in its group forbids serving, or NULL if it doesn't. */
 const char *zk_gate_refusal(const struct service *s);
 

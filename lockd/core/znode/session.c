@@ -301,7 +301,7 @@ void zk_ask_rounds(struct service *s)
         c->round = round;
         c->asked_ms = s->now_ms;
         if (!serves) {
-            zk_close(s, c, "this replica is no longer the master");
+            zk_dismiss(s, c);
         } else if (c->session != NULL && !c->holds_lease) {
             c->holds_lease = keeper_keepalive_read(s->keeper, c->session->id);
             if (!c->holds_lease) {

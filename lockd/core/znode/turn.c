@@ -72,7 +72,7 @@ void zookeeper_lost(struct service *s)
     znode_observe(s->state, /* observer= */ NULL);
     s->zookeeper->masterships_lost++;
     LIST_FOR_EACH(c, &s->zookeeper->all, struct zk_connection, all_at) {
-        zk_close(s, c, "this replica is no longer the master");
+        zk_dismiss(s, c);
     }
     zk_sessions_drop(s);
 }

@@ -13,10 +13,7 @@
 
 void zookeeper_log_refusal(struct loop *l, const char *from, const char *reason)
 {
-    char host[ADDRESS_MAX] = "";
-    uint16_t port = 0; /* A different one each time. */
-    (void)address_split(from, host, &port);
-    const bool logged = recent_was_logged(&l->zookeeper_refusals, l->polled_ms, host, reason);
+    const bool logged = recent_was_logged_from(&l->zookeeper_refusals, l->polled_ms, from, reason);
     trace_event(logged ? TRACE_DEBUG : TRACE_WARN, "client.refused", trace_text("from", from),
                 trace_text("principal", CONFIG_ZOOKEEPER_PRINCIPAL), trace_text("reason", reason));
 }
