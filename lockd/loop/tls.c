@@ -7,6 +7,7 @@
  */
 #include "lockd/loop/internal.h"
 
+#include "lease/znode/znode.h"
 #include "libclient/shared/tls/credential.h"
 #include "lockd/os/clock.h"
 #include "lockd/os/tls_only.h"
@@ -123,6 +124,14 @@ static void add_audit(struct warning_list *list, const struct loop *l)
     }
 }
 
+static void add_import(struct warning_list *list, const struct loop *l)
+{
+    if (l->master.view.serving && znode_counts(service_state(l->service)).is_importing) {
+        add(list, "an import of znodes is unfinished, so ZooKeeper's clients are refused; if it is "
+                  "no longer running, repeat it, or empty the tree: lockctl znode import --abort");
+    }
+}
+
 static bool is_listed(const struct warning_list *list, const char *text)
 {
     for (uint32_t i = 0; i < list->count; i++) {
@@ -152,6 +161,7 @@ static void update_warnings(struct loop *l)
         }
     }
     add_audit(list, l); /* The audit log reports its errors itself. */
+    add_import(list, l);
     free(l->warnings);
     l->warnings = list;
 }

@@ -7,12 +7,14 @@ import shutil
 import struct
 
 from harness import protection, web
+from harness import zookeeper as zk
 from harness.advice import command, obey, told
 from harness.cell import FIRM, LOCKCTL, LOCKD, STEADY, Cell
 from harness.certificates import Authority
 from harness.disk import faulty
 from harness.group import Group
 from harness.hidden import hidden
+from harness.line_proxy import Meddler
 from harness.outcome import ok
 from harness.programs import run
 from harness.tap import Skip, case, main, wait_for
@@ -274,6 +276,23 @@ def _():
         shutil.copy(current, own)
         wait_for("equal lists",
                  lambda: b"revocation" not in group.root.admin("health", "--group").stdout)
+
+
+@case("an unfinished import of znodes is aborted, and ZooKeeper's clients are served again")
+def _():
+    with Cell(1, plain=True, zookeeper=True) as source, \
+            Cell(1, zookeeper=True, operators="operators") as cell, \
+            zk.Client(source.start().zookeeper) as old:
+        old.ok(zk.create("/a"))
+        master = cell.start()
+        ok(cell.admin("put", "acl/operators", f"list admins\n{protection.HOST}\n"))
+        with Meddler(master, b"znode.order", lambda: old.ok(zk.create("/b")), 2) as proxy:
+            cell.admin("znode", "import", source.master().zookeeper, endpoints=proxy.address)
+        said = told(health(cell), "an import of znodes is unfinished")
+        ok(obey(command(said, "lockctl znode"), cell))
+        wait_clean(cell, voters=1)
+        with zk.Client(cell.master().zookeeper) as client:
+            client.ok(zk.create("/a"))
 
 
 main()

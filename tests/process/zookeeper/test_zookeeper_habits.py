@@ -3,6 +3,7 @@
 
 import contextlib
 import json
+import re
 
 from harness import protection, zookeeper as zk
 from harness.cell import FIRM, Cell
@@ -101,15 +102,15 @@ def _():
 
 @case("each refusal leaves a line with the client's address and the reason")
 def _():
-    with Cell(count=2, zookeeper=True, **FIRM) as cell:
+    with Cell(count=2, zookeeper=True, line_deadline_ms=2000, **FIRM) as cell:
         master, follower = cell.start(), cell.followers()[0]
 
-        def refused(replica, reason, packets):
-            with zk.Connection(replica.zookeeper, source="127.0.0.8") as connection, \
+        def refused(replica, reason, packets, host="127.0.0.8"):
+            with zk.Connection(replica.zookeeper, source=host) as connection, \
                     contextlib.suppress(Closed, ConnectionError):
                 connection.write(packets)
                 connection.rest()
-            return any("127.0.0.8:" in line and reason in line and " warn " in line
+            return any(f"{host}:" in line and reason in line and " warn " in line
                        for line in (master.log() + follower.log()).splitlines())
 
         def after_handshake(body):
@@ -124,11 +125,40 @@ def _():
                 ("SASL", after_handshake(zk.ints(1, 102) + zk.sized(b""))),
                 ("unknown scheme", after_handshake(zk.ints(-4, 100, 0) + zk.sized("x") * 2)),
                 ("doesn't speak", b"\xff" * 8), ("word is unknown", b"abcd"),
-                ("needs all_words", b"dump")):
-            wait_for(reason, lambda: refused(follower, reason, packets))
+                ("needs all_words", b"dump"), ("a part of a packet", zk.handshake()[:9])):
+            for host in ("127.0.0.8", "127.0.0.9"):
+                wait_for(reason, lambda: refused(follower, reason, packets, host))
         master.kill()
-        wait_for("a line without a master",
-                 lambda: refused(follower, "knows no master", zk.handshake()))
+        for host in ("127.0.0.8", "127.0.0.9"):
+            wait_for("a line without a master",
+                     lambda: refused(follower, "knows no master", zk.handshake(), host))
+
+
+@case("a handshake that waits while the master loses its majority leaves a line")
+def _():
+    with Cell(count=2, zookeeper=True) as cell:
+        master = cell.start()
+        cell.followers()[0].kill()
+        with zk.Connection(master.zookeeper, source="127.0.0.8") as connection, \
+                contextlib.suppress(Closed, ConnectionError):
+            connection.write(zk.handshake())
+            connection.rest()
+        wait_for("the line", lambda: "from=127.0.0.8:" in master.log())
+
+
+@case("import warns of ACL entries that no client of the cell can match")
+def _():
+    unfit = [("x509", "O=M\ufffdller"), ("x509", "CN=\\00a"), ("x509", "CN=" + "n" * 1021),
+             ("digest", "ann:" + "A" * 43 + "=")]
+    fit = [("x509", "O=Müller,CN=\ud7a3"), ("digest", zk.digest("ann:1"))]
+    with Cell(1, plain=True, zookeeper=True) as source, Cell(1, plain=True) as cell:
+        with connect(source.start()) as client:
+            for number, entry in enumerate(unfit + fit):
+                client.ok(zk.create(f"/{number}", acl=[*zk.OPEN, (zk.ALL, *entry)]))
+        cell.start()
+        done = cell.lockctl("znode", "import", source.master().zookeeper)
+        warned = re.findall(r"/(\d): warning: an entry", done.stderr.decode())
+        assert "imported 6 znodes" in ok(done) and sorted(warned) == list("0123"), done
 
 
 @case("import accepts lists of servers and passwords with stray blanks and blank lines")

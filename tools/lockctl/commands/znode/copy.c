@@ -17,6 +17,8 @@
 enum {
     WINDOW = 256, /* Znodes whose replies may be outstanding. */
     PROBLEMS_SHOWN = 20,
+    SUBJECT_MAX = 1023, /* Bytes of an x509 identity. */
+    HASH_SIZE = 28,     /* Of SHA-1, in base64. */
 };
 
 #define NEEDS_RIGHTS                                                                           \
@@ -107,18 +109,39 @@ static bool is_reserved(const char *path)
            is_within(path, "/zookeeper/quota");
 }
 
-static bool has_masked_hash(struct bytes acl)
+static bool has_entry(struct bytes acl, bool (*matches)(struct zk_id subject))
 {
     struct reader r = reader_over(acl);
     for (uint32_t count = zk_read_count(&r); count > 0 && !r.failed; count--) {
         (void)read_u32(&r);
-        const struct zk_id subject = zk_read_id(&r);
-        if (bytes_equal(subject.scheme, ZK_TEXT("digest")) && subject.id.size >= 2 &&
-            memcmp(subject.id.data + subject.id.size - 2, ":x", 2) == 0) {
+        if (matches(zk_read_id(&r))) {
             return true;
         }
     }
     return false;
+}
+
+static bool is_masked(struct zk_id subject)
+{
+    return bytes_equal(subject.scheme, ZK_TEXT("digest")) && subject.id.size >= 2 &&
+           memcmp(subject.id.data + subject.id.size - 2, ":x", 2) == 0;
+}
+
+/* Java garbles subjects that aren't in UTF-8, and ZooKeeper garbles characters beyond U+FFFF.
+ * lockd doesn't imitate that, because different subjects would become one identity. */
+static bool admits_nobody(struct zk_id subject)
+{
+    const uint8_t *id = subject.id.data;
+    const size_t size = subject.id.size;
+    if (bytes_equal(subject.scheme, ZK_TEXT("digest"))) {
+        return size <= HASH_SIZE || id[size - HASH_SIZE - 1] != ':';
+    }
+    bool is_unfit = size > SUBJECT_MAX;
+    for (size_t i = 0; i + 3 <= size; i++) {
+        is_unfit = is_unfit || memcmp(id + i, "\xef\xbf\xbd", 3) == 0 ||
+                   memcmp(id + i, "\\00", 3) == 0 || (id[i] == 0xed && id[i + 1] >= 0xa0);
+    }
+    return is_unfit && bytes_equal(subject.scheme, ZK_TEXT("x509"));
 }
 
 /* Each of these results ends with a stat.  Only the first stat counts, because a later one would
@@ -159,9 +182,10 @@ static enum exit_code judge(const struct lockctl *ctl, struct copy *copy, struct
         *(is_ephemeral ? &copy->ephemerals : &copy->reserved) += 1;
         return EXIT_DONE;
     }
-    const char *denial = !is_readable                  ? "it is unreadable"
-                         : has_masked_hash(entry->acl) ? "the source hides the hashes in its ACL"
-                                                       : NULL;
+    const bool hides = is_readable && has_entry(entry->acl, is_masked);
+    const char *denial = !is_readable ? "it is unreadable"
+                         : hides      ? "the source hides the hashes in its ACL"
+                                      : NULL;
     if (denial == NULL && entry->piece.size != entry->stat.size) {
         return report_change(ctl, znode);
     }
@@ -169,6 +193,12 @@ static enum exit_code judge(const struct lockctl *ctl, struct copy *copy, struct
     if (flaw != NULL && copy->problems++ < PROBLEMS_SHOWN) {
         print_error(ctl, path_of(znode), "%s; %s", flaw,
                     denial != NULL ? NEEDS_RIGHTS : "change or delete it in the source");
+    }
+    if (flaw == NULL && has_entry(entry->acl, admits_nobody) && copy->warnings++ < PROBLEMS_SHOWN) {
+        print_error(ctl, path_of(znode),
+                    "warning: an entry of its ACL will admit no client, because its digest isn't "
+                    "SHA-1, or its x509 subject is garbled or too long; set the ACL again in the "
+                    "cell, as the superuser");
     }
     copy->imported += entry->path.size > 1;
     copy->bytes += entry->path.size - zk_parent_path(entry->path).size + entry->piece.size;
@@ -220,6 +250,10 @@ enum exit_code copy_read(const struct lockctl *ctl, struct source *source, struc
     if (copy->problems > PROBLEMS_SHOWN) {
         print_error(ctl, /* name= */ NULL, "%" PRIu64 " more znodes can't be imported",
                     copy->problems - PROBLEMS_SHOWN);
+    }
+    if (copy->warnings > PROBLEMS_SHOWN) {
+        print_error(ctl, "warning", "%" PRIu64 " more znodes have such an ACL",
+                    copy->warnings - PROBLEMS_SHOWN);
     }
     if (first == EXIT_DONE && copy->zxid > ZNODE_IMPORT_ZXID_MAX) {
         print_error(ctl, /* name= */ NULL, "the source's zxid is above 2^61, so a cell can't "

@@ -71,7 +71,7 @@ struct copy {
     size_t count, capacity;
     uint64_t zxid;            /* The highest that the source has shown. */
     uint64_t imported, bytes; /* The znodes below the root that aren't skipped; see znode_plan. */
-    uint64_t ephemerals, reserved, problems;
+    uint64_t ephemerals, reserved, problems, warnings;
 };
 
 /* Reads the whole tree into a zeroed copy.  Prints the znodes that can't be read or imported. */
