@@ -179,16 +179,32 @@ static unsigned new_flaws(const struct tls_source *s, struct judged next)
     return ((next.flaws.bits & ~(unsigned)TLS_FLAWS_SUSPECTED) | suspicious(next.flaws)) & ~had;
 }
 
+static bool share_a_ca(const struct tls_context *one, const struct tls_context *other)
+{
+    bool found = false;
+    for (int i = 0; i < sk_X509_num(one->cas) && !found; i++) {
+        for (int k = 0; k < sk_X509_num(other->cas) && !found; k++) {
+            found = X509_cmp(sk_X509_value(one->cas, i), sk_X509_value(other->cas, k)) == 0;
+        }
+    }
+    return found;
+}
+
 /* Switches to changed CAs and lists, with the current certificate, unless they would get that
- * certificate refused. */
+ * certificate refused.  A client port may drop the CA of its own certificate.  But if the replicas
+ * use the same files, and no CA remains, then the files are another cell's: the replica would stay
+ * the master, and refuse every client. */
 static void try_cas(struct tls_source *s)
 {
-    const unsigned harmless = TLS_FLAW_REVOKED | TLS_FLAW_LOST | TLS_FLAWS_SUSPECTED;
+    unsigned harmless = TLS_FLAW_REVOKED | TLS_FLAW_LOST | TLS_FLAWS_SUSPECTED;
     char error[TLS_ERROR_MAX];
     if (memcmp(&s->used[CA], &s->tried[CA], (FILES - CA) * sizeof s->used[0]) == 0) {
         return;
     }
     const struct judged next = load(s, s->current.context, error);
+    if (next.context != NULL && s->needs.from_ca && !share_a_ca(s->current.context, next.context)) {
+        harmless &= ~(unsigned)TLS_FLAWS_SUSPECTED;
+    }
     if (next.context != NULL && (new_flaws(s, next) & ~harmless) == 0) {
         use(s, next);
     } else {
