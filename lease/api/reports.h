@@ -244,6 +244,8 @@ struct wire_budget {
     FIELD(NUMBER, members_number, "members_number", LENIENT, \
           "A number that each change of the members increments.") \
     LIST(wire_member, members, "members", REQUIRED, "The cell's members, by ascending id.") \
+    FIELD(NUMBER, retired_id, "retired_id", OPTIONAL, \
+          "The highest id of a former member, if it is above those of all present ones.") \
     LIST(wire_text, warnings, "warnings", OPTIONAL, \
          "Sentences for this replica's operator about its connections and certificates.")
 

@@ -129,6 +129,9 @@ void gateway_put_status(struct gateway *g, const struct service_status *status,
         g->config.backup_ms_ago != NULL ? g->config.backup_ms_ago(g->config.context) : 0;
     r->members = g->members;
     r->members_count = paxos->members->count;
+    if (r->members_count > 0 && paxos->members->id_max > g->members[r->members_count - 1].id) {
+        r->retired_id = paxos->members->id_max;
+    }
     r->warnings = g->warnings;
     r->warnings_count = put_warnings(g);
     if (g->config.revocation_lists != NULL) {

@@ -303,6 +303,15 @@ static bool has_other(const struct wire_status *master, uint64_t id, const char 
     return member != NULL && !text_equals(member->peer, text_of(address));
 }
 
+static uint64_t highest_id(const struct wire_status *master)
+{
+    uint64_t id = master->retired_id;
+    for (uint32_t i = 0; i < master->members_count; i++) {
+        id = master->members[i].id > id ? master->members[i].id : id;
+    }
+    return id;
+}
+
 /* Removes the dead replica before it adds the new one.  In the other order the new one's vote
  * could raise the majority that the running replicas must reach without the dead one. */
 static enum exit_code replace(const struct lockctl *ctl, struct admin_request *a, uint64_t old,
@@ -335,6 +344,14 @@ static enum exit_code replace(const struct lockctl *ctl, struct admin_request *a
                     "replica %" PRIu64 " is a member already, at a different address, so nothing "
                     "was changed; see: lockctl member list",
                     new);
+        return EXIT_CONFLICT;
+    } else if (coming == NULL && new <= highest_id(master)) {
+        print_error(ctl, /* name= */ NULL,
+                    "the new id must be above %" PRIu64 ", so nothing was changed; choose a higher "
+                    "one.  With lockctl setup, set \"last_id\" in cell.json to that number, and "
+                    "give the new host another id with --remove HOST --add HOST.  In the "
+                    "command that setup prints, change the old id to %" PRIu64,
+                    highest_id(master), old);
         return EXIT_CONFLICT;
     } else if (coming != NULL && coming->read_replica != read_replica) {
         return refuse_other_kind(ctl, coming);
