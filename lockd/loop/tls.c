@@ -116,6 +116,22 @@ static void add_role(struct warning_list *list, struct loop *l)
     }
 }
 
+/* A refused replica never learns the members, so it can't warn of its own certificate. */
+static void add_read_only_voters(struct warning_list *list, const struct loop *l)
+{
+    const struct paxos_members *members = &l->master.members;
+    for (uint32_t i = 0; l->master.view.serving && i < members->count; i++) {
+        const struct paxos_member *m = &members->member[i];
+        if (!m->read_replica && peers_is_read_only(l->peers, m->id)) {
+            add(list,
+                "it refuses replica %u, which has a read-only certificate but was added without "
+                "--read-replica; remove it, and add its host as a read replica under a new id, or "
+                "make it a voter: lockctl setup --promote HOST",
+                m->id);
+        }
+    }
+}
+
 static void add_audit(struct warning_list *list, const struct loop *l)
 {
     char problem[AUDIT_PROBLEM_MAX];
@@ -153,6 +169,7 @@ static void update_warnings(struct loop *l)
     }
     add_peers(list, l);
     add_role(list, l);
+    add_read_only_voters(list, l);
     add_certificates(list, l->files->other_cells, /* address= */ NULL, "other cells");
     add_certificates(list, l->files->http, l->config->http.listen, "browsers");
     for (uint32_t i = 0; i < list->count; i++) {

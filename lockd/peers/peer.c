@@ -39,6 +39,7 @@ static const char *on_hello(void *context, const struct hello *hello, enum inbou
     if (p == NULL) {
         return HELLO_NO_MEMBER "; add it with `lockctl member add`";
     }
+    p->proof = proof;
     if (proof == INBOUND_READ_ONLY && !p->may_be_read_only) {
         return "the connecting replica has a read-only certificate, but isn't a read replica; see "
                "`lockctl health`";
@@ -46,7 +47,6 @@ static const char *on_hello(void *context, const struct hello *hello, enum inbou
     memcpy(p->clients, hello->clients, sizeof p->clients);
     p->clients_count = hello->clients_count;
     p->build = hello->build;
-    p->proof = proof;
     p->has_hung_up = false;
     if (proof != INBOUND_PLAIN) {
         peer_link_upgrade(p);
