@@ -68,8 +68,8 @@ def claims(folder: pathlib.Path) -> Iterator[Message]:
     for path in sorted(folder.glob("*.txt")):
         for number, line in enumerate(path.read_text().splitlines(), 1):
             if line and not line.startswith("#"):
-                phrase, _, reason = line.partition(" | ")
-                yield Message(f"{path.name}:{number}", phrase if reason else line + " (no reason)")
+                text, _, reason = line.partition(" | ")
+                yield Message(f"{path.name}:{number}", text if reason else line + " (no reason)")
 
 
 def main() -> None:
