@@ -175,7 +175,7 @@ static void print_new_cell(const struct config *config, const char *file,
            "and \"peers\".  Then, one at a time: lockd init --join --config ITS-FILE, start it, "
            "and as an operator: lockctl member add ID HOST:PORT, with its address in \"peers\".\n"
            "      In a cell of lockctl setup, instead --remove all other hosts, and --add new "
-           "ones.\n",
+           "ones; if this was a read replica, --promote it.\n",
            file, new_cell->id_max);
 }
 

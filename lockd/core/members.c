@@ -71,7 +71,7 @@ void members_request(struct service *s, const struct service_request *request)
     if (request->op == OP_MEMBER_PROMOTE && request->read_replica) {
         reply_to(s, request, SERVICE_NOT_POSSIBLE)->detail =
             "it has a read-only certificate; first run lockctl setup --promote HOST and deliver "
-            "its folder, or give it one from lockctl cert replica";
+            "its folder, or give it one from lockctl cert replica; it reconnects within seconds";
         return;
     }
     if (transfers && request->replica == s->config.paxos.self) {

@@ -144,7 +144,7 @@ static void await_holder(struct mover *m, struct bytes label)
     if (waited_ms >= m->goal.bind_ms) {
         skip(m,
              "its holder%s%.*s hasn't opened a session at %.*s within %.3g s; that client can't "
-             "reach the cell, or its library is too old to support groups",
+             "reach the cell, has --only-given, or its library is too old to support groups",
              space, SHOWN(label), SHOWN(to), m->goal.bind_ms / 1000.0);
         return;
     }

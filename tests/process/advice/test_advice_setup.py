@@ -130,6 +130,39 @@ def _():
         assert b"read-only" not in site.admin("lockctl health").stdout
 
 
+@case("a used id, a forgotten --read-replica and an overwritten setting are repaired as told")
+def _():
+    with running(1) as site:
+        first, second, third = site.machines[0], site.machine(), site.machine()
+        settings, plan = site.folder / "a/settings.json", site.folder / "a/cell.json"
+        before = json.loads(settings.read_text())
+        settings.write_text(json.dumps({**before, "clients_max": 777}))
+        output = ok(setup(site, f"--add-read-replica {second.host}"))
+        follow(site, output.replace(" --read-replica", ""), skip=[])
+        said = told(lambda: site.admin("lockctl health"), "but was added without")
+        follow(site, ok(site.shell(command(said, "lockctl setup", HOST=second.host) + " --dir a")))
+        site.wait_healthy(2)
+
+        settings.write_text(json.dumps(before))
+        said = told(setup(site, "--update"), "the hosts lose ")
+        settings.write_text(json.dumps({**before, **json.loads(
+            "{%s}" % re.search("lose (.*?);", said)[1])}))
+        assert not setup(site, "--update").stderr
+        assert '"clients_max": 777' in (site.folder / f"a/{first.name}/lockd.json").read_text()
+
+        ok(site.admin(f"lockctl member add --read-replica 7 {site.address}:1"))
+        ok(site.admin("lockctl member remove 7"))
+        output = ok(setup(site, f"--remove {second.host} --add {third.host}"))
+        said = told(site.admin(command(output, "lockctl member")), "the new id must be above ")
+        assert ok(site.admin("lockctl member list")).count(" voter ") == 2
+        last_id = int(re.search(r"above (\d+)", said)[1])
+        plan.write_text(json.dumps({**json.loads(plan.read_text()), "last_id": last_id}))
+        output = ok(setup(site, f"--remove {third.host} --add {third.host}"))
+        ok(site.admin("lockctl transfer 1"))
+        follow(site, output.replace("replace 3 8", "replace 2 8"))
+        site.wait_healthy(2)
+
+
 @case("a revocation takes effect by the printed steps, and health names a host that has missed it")
 def _():
     with running(2) as site:

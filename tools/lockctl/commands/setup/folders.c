@@ -345,9 +345,33 @@ static bool write_settings(const struct folders *f)
                        /* r= */ NULL));
 }
 
+/* A user may have overwritten settings.json, instead of adding to it. */
+static void warn_of_lost_fields(const struct folders *f, const struct plan_replica *r)
+{
+    char folder[PLAN_ADDRESS_SIZE], path[PATH_MAX + 2 * PLAN_ADDRESS_SIZE];
+    snprintf(path, sizeof path, "%s/%s/lockd.json", f->dir, plan_folder(&r->host, folder));
+    json_t *before = json_load_file(path, /* flags= */ 0, /* error= */ NULL);
+    json_t *config = config_json(f, r), *value = NULL;
+    const char *name = NULL;
+    json_object_foreach(before, name, value) {
+        if (config != NULL && json_object_get(config, name) == NULL &&
+            json_object_get(f->settings, name) == NULL) {
+            char *text = json_dumps(value, JSON_ENCODE_ANY);
+            print_error(f->plan.ctl, "warning",
+                        "the hosts lose \"%s\": %s; if you still want it, put it back into "
+                        "settings.json, and use --update before you deliver",
+                        name, text != NULL ? text : "");
+            free(text);
+        }
+    }
+    json_decref(config);
+    json_decref(before);
+}
+
 /* The plan is written first: after a failure, --update writes the rest from it. */
 bool folders_write(const struct folders *f, const char *final_path)
 {
+    warn_of_lost_fields(f, f->plan.replicas);
     bool good = write_json(f, ".", "cell.json", plan_to_json(&f->plan), /* r= */ NULL) &&
                 write_settings(f) && write_admin(f, final_path);
     for (size_t i = 0; good && i < f->plan.count; i++) {

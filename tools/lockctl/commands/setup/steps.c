@@ -68,7 +68,7 @@ static void warn_of_size(const struct setup_plan *plan, const struct plan_change
 void steps_print(const struct setup_plan *plan, const struct plan_change *change, const char *dir)
 {
     if (change->added_count + change->removed_count > 0) {
-        printf("Change the cell's members:\n");
+        printf("Change the cell's members, unless a recovery or restore has done that:\n");
         put_source(dir);
         print_member_changes(change);
     }
