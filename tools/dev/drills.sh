@@ -39,7 +39,7 @@ include=$(
     for package in "$packages"/{lockd,lockctl,liblockd0}_*.deb; do
         dpkg-deb --field "$package" Depends | tr , '\n'
     done | awk '$1 !~ /lockd/ { print $1 }' | sort -u | tr '\n' ,
-)systemd,dropbear-bin,openssh-client,openssh-sftp-server,sqlite3
+)systemd,dropbear-bin,openssh-client,openssh-sftp-server,sqlite3,jq
 image=$root/build-drills/$(cksum <<<"$include" | cut -d ' ' -f 1)
 if [ ! -d "$image" ]; then
     echo "Making the machines' image"

@@ -75,15 +75,21 @@ def hung_holder(machines: Machines, start_cell: StartCell) -> None:
 
 def own_configuration(machines: Machines, _start_cell: StartCell) -> None:
     text = section("operating/install.md", "With a configuration of your own")
-    start, replace, join = blocks(text, "sh")
+    start, replace, join = blocks(text, "sh")[:3]
+    take_over, = blocks(section("operating/install.md", "Bring such a cell under `lockctl setup`"),
+                        "sh")
 
-    def install(number: int, members: tuple[int, ...], block: str) -> None:
+    def configure(number: int, members: tuple[int, ...]) -> None:
         config = json.loads(blocks(text, "json")[0].replace("replica-1", f"replica-{number}"))
         config.update(SETTINGS, replica=number, listen=f"10.0.0.{number}:7400",
                       peers={member: f"10.0.0.{member}:7500" for member in members})
+        machines[f"a{number}"].must(f"echo {shlex.quote(json.dumps(config))} "
+                                    ">/etc/lockd/lockd.json")
+
+    def install(number: int, members: tuple[int, ...], block: str) -> None:
+        configure(number, members)
         machine = machines[f"a{number}"]
-        machine.must(f"mkdir /etc/lockd/tls; echo {shlex.quote(json.dumps(config))} "
-                     ">/etc/lockd/lockd.json")
+        machine.must("mkdir /etc/lockd/tls")
         must(machines, f"lockctl cert --dir tls replica a {number} 10.0.0.{number} && scp -q "
                        f"tls/{{ca.pem,crl.pem,replica-{number}.*}} "
                        f"root@10.0.0.{number}:/etc/lockd/tls")
@@ -101,6 +107,20 @@ def own_configuration(machines: Machines, _start_cell: StartCell) -> None:
     wait_healthy(machines)
     machines["a4"].must("systemctl reload lockd && systemctl start lockd-backup@lockd && "
                         "lockctl backup --verify /var/backups/lockd/lockd/*")
+
+    for number in (1, 3, 4):
+        configure(number, (1, 3, 4))
+        must(machines, f"mkdir {number} && "
+                       f"scp -q root@10.0.0.{number}:/etc/lockd/lockd.json {number}")
+    must(machines, take_over.strip().replace("2/", "4/"))
+    must(machines, ". a/admin.env")
+    for host in ("10.0.0.1", "10.0.0.3", "10.0.0.4"):
+        said = must(machines, f"scp -qr a/{host} root@{host}: && "
+                              f"ssh root@{host} lockd-install {host} 2>&1")
+        restart, = re.findall(r"systemctl restart [\w@]+", "\n".join(said))
+        must(machines, f"ssh root@{host} {restart}")
+        wait_healthy(machines)
+    machines["a4"].must("systemctl is-active lockd && ! systemctl is-active lockd@a")
 
 
 def install_cell(machines: Machines, cell: str, host: str, options: str = "") -> None:
