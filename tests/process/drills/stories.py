@@ -75,7 +75,7 @@ def hung_holder(machines: Machines, start_cell: StartCell) -> None:
 
 def own_configuration(machines: Machines, _start_cell: StartCell) -> None:
     text = section("operating/install.md", "With a configuration of your own")
-    start, replace, join = blocks(text, "sh")[:3]
+    start, replace, join = blocks(text, "sh")
     take_over, = blocks(section("operating/install.md", "Bring such a cell under `lockctl setup`"),
                         "sh")
 
