@@ -58,6 +58,9 @@ static void judge_write(struct zoo *z, const struct lease_command *command,
 {
     struct reader r = reader_over(command->packet);
     const uint32_t xid = read_u32(&r);
+    if ((int32_t)read_u32(&r) == ZK_CONNECT) {
+        return; /* The master raises a session's timeout. */
+    }
     struct zoo_request *q = &z->requests[xid];
     struct zoo_connection *k = &z->connections[q->connection];
     if (q->writes_before != k->writes_applied++) {
