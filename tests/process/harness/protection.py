@@ -57,9 +57,9 @@ def replica_files(cell: str, number: int, host: str) -> dict[str, str]:
 
 @functools.cache
 def read_only_files(cell: str, number: int, host: str) -> dict[str, str]:
-    """The same for a read-only certificate."""
+    """The files of a read-only certificate, which is also valid behind a Proxy."""
     issuer, name = authority(), f"{cell}-{number}-{host}-read-only"
-    stem = issuer.issue_replica(cell, number, host, verb="read-replica")
+    stem = issuer.issue_replica(cell, number, host, "127.0.0.1", verb="read-replica")
     for suffix in ("pem", "key"):
         (issuer.folder / f"{stem}.{suffix}").rename(issuer.folder / f"{name}.{suffix}")
     return issuer.files(name)

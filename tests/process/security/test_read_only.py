@@ -10,6 +10,7 @@ from harness.cell import FIRM, LOCKCTL, Cell
 from harness.group import Group
 from harness.outcome import fails, ok
 from harness.programs import run
+from harness.proxy import Proxy
 from harness.rpc import parse_address
 from harness.tap import case, main, wait_for
 
@@ -80,8 +81,11 @@ def _():
         group.form()
         east, west = group["east"], group["west"]
         reader, _ = add_read_replica(east)
-        group.ctl("group", "add", east.endpoints, "--advertise", reader.client)
-        wait_for("the refusal", lambda: b"read-only certificate" in west.admin("health").stdout, 20)
+        # If the map listed a replica's own address, east's master would add its voter again.
+        with Proxy(reader.client) as proxy:
+            group.ctl("group", "add", east.endpoints, "--advertise", proxy.address)
+            wait_for("the refusal",
+                     lambda: b"read-only certificate" in west.admin("health").stdout, 20)
 
 
 @case("it serves reads, and sends its clients to the master, but can't speak for them")
