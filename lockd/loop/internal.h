@@ -9,7 +9,8 @@
  *     poll.c      polls instead of sleeping while a small write is under way
  *     log.c       logs what the service reports
  *     limits.c    refuses requests beyond the limits of principals
- *     tls.c       certificates, and warnings about connections
+ *     tls.c       certificates
+ *     warnings.c  the warnings in the status
  *     budgets.c   the use of budgets, and who may have their reserves
  *     identity.c  who a client is
  *     forward.c   forwarded clients
@@ -108,7 +109,7 @@ struct loop {
     struct routes *map_routes;              /* NULL: it has read no other cell's map. */
     struct steward *steward;                /* NULL: the cell is in no group. */
     struct routes *steward_routes;          /* NULL: the steward calls no other cell. */
-    struct warning_list *warnings;          /* Of tls.c. */
+    struct warning_list *warnings;          /* Of warnings.c. */
     struct loop_limits *limits;             /* NULL: no principal has limits. */
 
     ev_prepare prepare;
@@ -343,6 +344,14 @@ void loop_on_side_message(void *context, paxos_id from, struct bytes message);
 /* The certificates of the HTTP port, or else those of the first client port; NULL: neither has
  * TLS.  Borrowed. */
 struct tls_context *loop_http_certificates(const struct loop *l);
+
+/* Whether this replica's certificate for its peers is read-only. */
+bool loop_is_read_only(const struct loop *l);
+
+void loop_update_warnings(struct loop *l);
+
+/* Prints the warnings about certificates to stderr, for a replica that isn't running. */
+void loop_print_warnings(const struct config *config, const struct loop_files *files);
 
 /* Tells the other replicas and cells where the console is. */
 void loop_announce_http(struct loop *l);
