@@ -15,7 +15,7 @@ from typing import Iterator
 
 from harness.advice import command, obey, told
 from harness.cell import Cell
-from harness.group import Group, wait_for_first_yes, wait_for_level
+from harness.group import Group, form_with_files, wait_for_level
 from harness.outcome import fails, ok
 from harness.rpc import parse_address
 from harness.tap import case, main
@@ -24,16 +24,6 @@ CONFLICT, NO_NODE, UNAVAILABLE = 65, 66, 69
 BRIEFLY = " --timeout 4s"  # For a command that is to give up.
 
 Story = Iterator[tuple[str, Cell]]
-
-
-def form(group: Group) -> None:
-    """Gives each cell a file of its own name."""
-    group.form()
-    for name in group.cells:
-        group.ctl("put", name, name)
-        group.ctl("group", "pin", name, name)
-    for cell in group.cells.values():
-        wait_for_first_yes(cell)
 
 
 def restore(cell: Cell, file: pathlib.Path, *options: str) -> None:
@@ -64,7 +54,7 @@ def readmit_despite_a_typo_and_a_second_loss(stack: contextlib.ExitStack) -> Sto
     group.start()
     ok(west.lockctl("put", "/ls/local/west", "west", "/ls/local/moved", "old"))
     ok(replica.lockctl("backup", west.folder / "backup"))
-    form(group)
+    form_with_files(group)
     group.ctl("group", "pin", "moved", "east")
     group.ctl("put", "moved", "moved")
     group.kill("north")
@@ -93,7 +83,7 @@ def readmit_despite_a_typo_and_a_second_loss(stack: contextlib.ExitStack) -> Sto
 
 def find_or_give_up_a_cell_whose_address_is_taken(stack: contextlib.ExitStack) -> Story:
     group = stack.enter_context(Group("east", "west", "north"))
-    form(group)
+    form_with_files(group)
     east, west, _ = group.cells.values()
     replica = west.replicas[0]
 
@@ -124,7 +114,7 @@ def find_or_give_up_a_cell_whose_address_is_taken(stack: contextlib.ExitStack) -
 
 def restore_a_group_backup_whole(stack: contextlib.ExitStack) -> Story:
     group = stack.enter_context(Group("east", "west"))
-    form(group)
+    form_with_files(group)
     east, west = group.cells.values()
     monday, tuesday = east.folder / "monday", east.folder / "tuesday"
     for folder in (monday, tuesday):

@@ -9,7 +9,7 @@ import subprocess
 
 from harness.cell import STEADY, Cell
 from harness.forwarding import refusal
-from harness.group import Group, wait_for_first_yes, wait_for_level
+from harness.group import Group, form_with_files, wait_for_level
 from harness.outcome import fails, ok
 from harness.programs import BUILD
 from harness.protection import ADMIN, HOST, certificate, replica_files
@@ -31,12 +31,8 @@ def health(cell: Cell, *options: str) -> subprocess.CompletedProcess[bytes]:
 
 def fill(group: Group) -> None:
     """Gives each cell a file of its own name, and a backup."""
-    group.form()
-    for name in group.cells:
-        group.ctl("put", name, name)
-        group.ctl("group", "pin", name, name)
+    form_with_files(group)
     for cell in group.cells.values():
-        wait_for_first_yes(cell)
         ok(cell.master().lockctl("backup", cell.folder / "backup"))
 
 

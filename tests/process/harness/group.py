@@ -75,6 +75,16 @@ def wait_for_level(cell: Cell) -> None:
              lambda: (cell.master().status() or {}).get("level", 0) >= LEVEL_GROUPS, 20)
 
 
+def form_with_files(group: Group) -> None:
+    """Forms the group, and gives each cell a file of its own name."""
+    group.form()
+    for name in group.cells:
+        group.ctl("put", name, name)
+        group.ctl("group", "pin", name, name)
+    for cell in group.cells.values():
+        wait_for_first_yes(cell)
+
+
 def wait_for_first_yes(cell: Cell) -> None:
     """A cell waits after a restart only once it has logged that another cell confirmed it."""
     def is_logged() -> bool:
