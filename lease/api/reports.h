@@ -245,7 +245,7 @@ struct wire_budget {
           "A number that each change of the members increments.") \
     LIST(wire_member, members, "members", REQUIRED, "The cell's members, by ascending id.") \
     FIELD(NUMBER, retired_id, "retired_id", OPTIONAL, \
-          "The highest id of a former member, if it is above those of all present ones.") \
+          "The highest id of a former member, if no present member has a higher id.") \
     LIST(wire_text, warnings, "warnings", OPTIONAL, \
          "Sentences for this replica's operator about its connections and certificates.")
 

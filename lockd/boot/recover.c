@@ -311,7 +311,7 @@ static bool apply_group(const struct recovery *recovery, uint64_t id,
                  (int)map->name.size, (const char *)map->name.data);
         return false;
     }
-    /* The group knows the lost cell's id, not that of the cell with the mistyped name. */
+    /* After a mistyped --group, keep the lost cell's id, because the group's map lists it. */
     id = map != NULL ? map->cells[0].id : id;
     const struct config *config = recovery->config;
     const struct config_listener *port = &config->listeners[0];

@@ -341,8 +341,8 @@ bool loop_console_take(struct loop *l, const struct http_request *request,
 void loop_console_abandon(void *job);
 void loop_on_side_message(void *context, paxos_id from, struct bytes message);
 
-/* The certificates of the HTTP port, or else those of the first client port; NULL: neither has
- * TLS.  Borrowed. */
+/* Returns the HTTP port's certificates, or the first client port's if the HTTP port has no TLS.
+ * NULL: neither port has TLS.  Borrowed. */
 struct tls_context *loop_http_certificates(const struct loop *l);
 
 /* Whether this replica's certificate for its peers is read-only. */

@@ -500,8 +500,8 @@ static bool check_survivor(struct mover *m, const struct group_map *map)
     const struct peer *entry = &m->peers[0];
     if (entry->cell.report.membership == GROUP_MEMBER && !entry->member) {
         return REFUSE(m,
-                      "the restored map is newer than that of the cell at %.*s, and doesn't list "
-                      "that cell; if the backup is from a drill or another group named %.*s, "
+                      "the restored map is newer than the map of the cell at %.*s, and doesn't "
+                      "list that cell; if the backup is from a drill or another group named %.*s, "
                       "restore the right one; otherwise the group has removed that cell, so give "
                       "a current member as --endpoints",
                       SHOWN(entry->cell.endpoints), SHOWN(map->name));

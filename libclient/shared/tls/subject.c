@@ -2,8 +2,8 @@
  *
  * subject.c -- the subject of a certificate as text.
  *
- * RFC 2253 allows several spellings of one name, and ZooKeeper compares them as strings.  Its
- * spelling is that of Java's X500Principal.getName().
+ * RFC 2253 allows several spellings of one name, and ZooKeeper compares them as strings.  It
+ * spells them with Java's X500Principal.getName().
  */
 #include "libclient/shared/tls/internal.h"
 

@@ -108,7 +108,7 @@ def _():
         wait_clean(cell)
 
 
-@case("watches: one watch of a subtree replaces those of its nodes")
+@case("watches: one watch of a subtree replaces the watches of its nodes")
 def _():
     with Cell(count=1, plain=True, zookeeper=True) as cell:
         master = cell.start()

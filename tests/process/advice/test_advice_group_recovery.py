@@ -238,7 +238,7 @@ def restore_two_copies(group: Group) -> None:
         restore(group[name], backup)
 
 
-@drill("of two restored copies, group add keeps that of the cell that is named first")
+@drill("of two restored copies, group add keeps the copy in the first cell named")
 def _(stack: ExitStack) -> Steps:
     group, (east, west, north) = cells_of(stack, "east", "west", "north")
     yield
@@ -251,7 +251,7 @@ def _(stack: ExitStack) -> Steps:
     assert group.ctl("get", "web") == "from north"
 
 
-@drill("of two restored copies, group remove keeps that of the cell at --endpoints")
+@drill("of two restored copies, group remove keeps the copy in the cell at --endpoints")
 def _(stack: ExitStack) -> Steps:
     group, (_east, west, north) = cells_of(stack, "east", "west", "north")
     yield

@@ -48,7 +48,7 @@ static int compare_ids(const void *a, const void *b)
     return (int)(((const struct original *)a)->id - ((const struct original *)b)->id);
 }
 
-/* Checks that the originals are those of all replicas of one cell. */
+/* Checks that there is exactly one configuration for each replica of one cell. */
 static bool check_complete(const struct folders *f, const struct original *all, size_t count)
 {
     char id[sizeof "65535"];
