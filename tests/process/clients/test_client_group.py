@@ -66,6 +66,9 @@ def across_cells(language):
             wait_for("the end of both locks", lambda: near.lost.is_set() and far.lost.is_set())
         with connected(language, group["west"], LOCKD_ONLY_GIVEN="1") as ask:
             fails(ask.begin("get", name=f"{a}/f"), "moved", "only the given endpoints")
+            watch = ask("watch", name=f"{b}/f")
+            group.ctl("group", "move", b, "east")
+            fails(ask.begin("next", watch), "moved", "only the given endpoints")
         admin = {**group.root.identity(ADMIN), "LOCKD_CREDENTIAL_FILE": ""}
         with connected(language, group["west"], **admin) as ask:
             ask("put", name="acl/team", content=b"ann")
