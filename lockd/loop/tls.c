@@ -112,6 +112,16 @@ static bool update(struct tls_source *c, struct certificates_load **load, const 
     return other;
 }
 
+/* The same for any source but the replicas', which must be updated first. */
+static bool follow_peers(const struct loop *l, struct tls_source *c,
+                         struct certificates_load **load, const char *whom, bool now)
+{
+    if (c != NULL && l->files->peers != NULL) {
+        tls_source_follow(c, l->files->peers);
+    }
+    return update(c, load, whom, now);
+}
+
 /* Ends the time in which replicas may connect without TLS, once all use it. */
 static void demand_tls(struct loop *l)
 {
@@ -140,12 +150,6 @@ static void update_all(struct loop *l, bool now)
 {
     demand_tls(l);
     update_needs(l);
-    for (uint32_t i = 0; i < l->ports_count; i++) {
-        struct tls_source *certificates = l->ports[i].certificates;
-        if (update(certificates, &l->files->port_loads[i], l->ports[i].principal, now)) {
-            clients_revoke(l->clients, i, tls_context_share(tls_source_context(certificates)));
-        }
-    }
     const bool was_read_only = loop_is_read_only(l);
     const bool has_new_peers = update(l->files->peers, &l->files->peers_load, "replicas", now);
     if (was_read_only != loop_is_read_only(l)) {
@@ -160,8 +164,14 @@ static void update_all(struct loop *l, bool now)
             clients_revoke(l->clients, CONN_PORT_PEERS, tls_context_share(context));
         }
     }
-    update(l->files->other_cells, &l->files->other_cells_load, "other cells", now);
-    update(l->files->http, &l->files->http_load, "browsers", now);
+    for (uint32_t i = 0; i < l->ports_count; i++) {
+        struct tls_source *certificates = l->ports[i].certificates;
+        if (follow_peers(l, certificates, &l->files->port_loads[i], l->ports[i].principal, now)) {
+            clients_revoke(l->clients, i, tls_context_share(tls_source_context(certificates)));
+        }
+    }
+    follow_peers(l, l->files->other_cells, &l->files->other_cells_load, "other cells", now);
+    follow_peers(l, l->files->http, &l->files->http_load, "browsers", now);
     if (l->http != NULL && loop_http_certificates(l) != NULL) {
         http_set_certificates(l->http, loop_http_certificates(l));
     }

@@ -168,7 +168,7 @@ static const char *text_of(unsigned bits)
          "clientAuth and digitalSignature in its key usages"},
         {TLS_FLAW_UNTRUSTED,
          "other replicas would refuse the certificate: it leads to no CA in \"ca\"; add its "
-         "intermediate CAs to this file, or its CA to \"ca\" on all replicas"},
+         "intermediate CAs to this file, or correct the file in \"ca\""},
         {TLS_FLAW_UNLISTED, "other replicas would refuse the certificate, because its CA has no "
                             "list in \"crl\""},
         {TLS_FLAW_KEY, "TLS can't use the certificate's kind of key"},
@@ -197,7 +197,9 @@ void tls_describe_flaws(const struct tls_context *c, struct tls_flaws flaws,
         tls_refuse(ret_text, files->crl,
                    "the list of the CA %s is missing; add it, or remove that CA", name);
     } else if ((flaws.bits & TLS_FLAW_FOREIGN) != 0) {
-        tls_refuse(ret_text, files->crl, "no CA in %.100s has signed a list in it", files->ca);
+        tls_refuse(ret_text, files->crl,
+                   "no CA in %.100s has signed a list in it; one of the two files is wrong",
+                   files->ca);
     } else if ((flaws.bits & TLS_FLAW_INVALID) != 0) {
         tls_refuse(ret_text, files->cert, "the certificate would be refused: %s",
                    X509_verify_cert_error_string(flaws.error));

@@ -46,6 +46,7 @@ struct tls_source {
     unsigned suspected;
     struct tls_context *remembered;
     bool is_saved; /* The file `memory` has the current chain and lists. */
+    bool is_held;  /* See tls_source_follow(). */
 };
 
 struct tls_load {
@@ -179,32 +180,16 @@ static unsigned new_flaws(const struct tls_source *s, struct judged next)
     return ((next.flaws.bits & ~(unsigned)TLS_FLAWS_SUSPECTED) | suspicious(next.flaws)) & ~had;
 }
 
-static bool share_a_ca(const struct tls_context *one, const struct tls_context *other)
-{
-    bool found = false;
-    for (int i = 0; i < sk_X509_num(one->cas) && !found; i++) {
-        for (int k = 0; k < sk_X509_num(other->cas) && !found; k++) {
-            found = X509_cmp(sk_X509_value(one->cas, i), sk_X509_value(other->cas, k)) == 0;
-        }
-    }
-    return found;
-}
-
 /* Switches to changed CAs and lists, with the current certificate, unless they would get that
- * certificate refused.  A client port may drop the CA of its own certificate.  But if the replicas
- * use the same files, and no CA remains, then the files are another cell's: the replica would stay
- * the master, and refuse every client. */
+ * certificate refused. */
 static void try_cas(struct tls_source *s)
 {
-    unsigned harmless = TLS_FLAW_REVOKED | TLS_FLAW_LOST | TLS_FLAWS_SUSPECTED;
+    const unsigned harmless = TLS_FLAW_REVOKED | TLS_FLAW_LOST | TLS_FLAWS_SUSPECTED;
     char error[TLS_ERROR_MAX];
     if (memcmp(&s->used[CA], &s->tried[CA], (FILES - CA) * sizeof s->used[0]) == 0) {
         return;
     }
     const struct judged next = load(s, s->current.context, error);
-    if (next.context != NULL && s->needs.from_ca && !share_a_ca(s->current.context, next.context)) {
-        harmless &= ~(unsigned)TLS_FLAWS_SUSPECTED;
-    }
     if (next.context != NULL && (new_flaws(s, next) & ~harmless) == 0) {
         use(s, next);
     } else {
@@ -217,11 +202,15 @@ static void try_cas(struct tls_source *s)
 static int64_t try_files(struct tls_source *s)
 {
     struct judged next = load(s, /* own_from= */ NULL, s->refusal);
-    if (next.context == NULL || new_flaws(s, next) != 0) {
+    if (!s->is_held && (next.context == NULL || new_flaws(s, next) != 0)) {
         try_cas(s); /* The current certificate may then have the same flaws. */
     }
-    if (next.context != NULL && new_flaws(s, next) == 0) {
+    const bool is_good = next.context != NULL && new_flaws(s, next) == 0;
+    if (is_good && !s->is_held) {
         use(s, next);
+    } else if (is_good) {
+        tls_refuse(s->refusal, s->paths[CA], "the port for replicas can't use this file");
+        tls_context_release(next.context);
     } else if (next.context != NULL) {
         const struct tls_files files = files_of(s);
         next.flaws.bits = new_flaws(s, next);
@@ -299,6 +288,21 @@ void tls_source_set_needs(struct tls_source *source, const struct tls_needs *nee
     }
 }
 
+static void hold(struct tls_source *s, bool is_held)
+{
+    s->retry_s = s->is_held && !is_held ? 0 : s->retry_s;
+    s->is_held = is_held;
+}
+
+void tls_source_follow(struct tls_source *source, const struct tls_source *peers)
+{
+    struct file_version versions[FILES];
+    if (source->paths[CA] != NULL && strcmp(source->paths[CA], peers->paths[CA]) == 0) {
+        look_at_files(peers, versions);
+        hold(source, memcmp(&versions[CA], &peers->used[CA], sizeof versions[CA]) != 0);
+    }
+}
+
 struct tls_load *tls_source_begin_update(struct tls_source *s, enum tls_update when)
 {
     const int64_t now_s = time(NULL);
@@ -350,6 +354,7 @@ bool tls_source_end_update(struct tls_source *s, struct tls_load *load)
 {
     const bool news = load->changed || load->next.current.context != s->current.context;
     tls_source_set_needs(&load->next, &s->needs); /* The needs may have changed meanwhile. */
+    hold(&load->next, s->is_held);
     tls_context_release(s->remembered);
     tls_context_release(s->current.context);
     *s = load->next;
@@ -406,8 +411,8 @@ bool tls_source_problem(const struct tls_source *s, enum tls_problem kind,
     } else if (unlisted != NULL) {
         X509_NAME_oneline(X509_get_subject_name(unlisted), name, sizeof name);
         snprintf(ret_text, TLS_ERROR_MAX,
-                 "all certificates of the CA %s are refused; add its list of revoked "
-                 "certificates to the file in \"crl\"",
+                 "all certificates of the CA %s are refused, because it has no list in \"crl\"; "
+                 "remove it from \"ca\", or add its list if you mean to admit all that it issues",
                  name);
     } else if (flaws.bits != 0) {
         tls_describe_flaws(c, flaws, &files, &s->needs, ret_text);

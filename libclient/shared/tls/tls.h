@@ -132,6 +132,10 @@ void tls_source_close(struct tls_source *source); /* Takes NULL. */
 struct tls_source *tls_source_copy(const struct tls_source *source);
 
 void tls_source_set_needs(struct tls_source *source, const struct tls_needs *needs);
+/* If `source` has the same `ca` as the port for replicas, its next update keeps the old files
+ * unless that port uses the file as it is now.  Otherwise a wrong file could leave a replica the
+ * master while it refuses every client. */
+void tls_source_follow(struct tls_source *source, const struct tls_source *peers);
 
 /* Writes the chain and the lists in use to the file `memory`.  Returns false, with errno set,
  * on failure. */

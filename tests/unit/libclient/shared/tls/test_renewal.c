@@ -133,8 +133,6 @@ static void new_files_are_used_unless_they_are_worse(void **state)
         {&port, {"ann", "root", NULL}, {"eve other", "root", NULL}, "eve", ""},
         {&shared, {"ann", "root", NULL}, {"eve other", "root", NULL}, "ann", "leads to no CA"},
         {&shared, {"ann", "root", NULL}, {"eve other", "root other", NULL}, "eve", ""},
-        {&shared, {"ann", "root", "root:"}, {"ann", "other", "other:"}, "ann", "old ones stay"},
-        {&shared, {"ann", "root other", NULL}, {"ann", "other", NULL}, "ann", ""},
         {&shared, {"ann", "root", "root:"}, {"eve", "other", "other:"}, "eve", ""},
         {&port, {"bob mid", NULL, NULL}, {"ben", NULL, NULL}, "bob", "without its CAs"},
         {&port, {"bob mid root", NULL, NULL}, {"ben mid", NULL, NULL}, "ben", ""},
