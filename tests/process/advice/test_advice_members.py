@@ -69,6 +69,8 @@ def _():
         told(member(cell, "add", 12, new.peer), "at most 8 members; remove one first")
         ok(member(cell, "remove", 6))
         ok(member(cell, "add", 12, new.peer))
+        done = member(cell, "replace", 7, 8, f"{cell.host}:8")
+        assert b"shrinks from 8 to 7 members" in done.stderr and 7 not in kinds(cell), done
 
 
 @case("a member changes its kind as the messages say")

@@ -363,6 +363,12 @@ static enum exit_code replace(const struct lockctl *ctl, struct admin_request *a
                         "this command, add --read-replica",
                         new);
         }
+        if (coming != NULL) {
+            print_error(ctl, "warning",
+                        "replica %" PRIu64 " was a member before, so the cell shrinks from %" PRIu32
+                        " to %" PRIu32 " members",
+                        new, master->members_count, master->members_count - 1);
+        }
         const enum exit_code code = remove_member(ctl, a, old);
         if (code != EXIT_DONE) {
             return code;
