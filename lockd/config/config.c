@@ -300,6 +300,9 @@ bool config_read(const char *path, struct config *ret_config, char ret_error[CON
     } else {
         good = config_parse(path, text, size, ret_config, ret_error);
     }
+    if (good) {
+        snprintf(ret_config->path, sizeof ret_config->path, "%s", path);
+    }
 out:
     free(text);
     fclose(file);

@@ -110,6 +110,7 @@ struct config_limit {
 };
 
 struct config {
+    char path[CONFIG_PATH_MAX]; /* Of the file that config_read() has read; else "". */
     char cell[STORE_CELL_MAX];
     paxos_id replica;
     char data_dir[CONFIG_PATH_MAX];

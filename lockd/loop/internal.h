@@ -106,6 +106,8 @@ struct loop {
     struct routes *routes;                  /* NULL: it has sent nothing to another cell. */
     bool logged_waiting;                    /* See loop_log_waiting(). */
     bool logged_voters_key; /* That this read replica has one. */
+    struct timespec config_changed; /* When the configuration file changed, as last seen. */
+    bool has_moved_trust;           /* That file names other CAs or lists than those in use. */
     struct routes *map_routes;              /* NULL: it has read no other cell's map. */
     struct steward *steward;                /* NULL: the cell is in no group. */
     struct routes *steward_routes;          /* NULL: the steward calls no other cell. */

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 struct warning_list {
     char text[LOOP_WARNINGS_MAX][LOOP_WARNING_MAX];
@@ -118,6 +119,40 @@ static void add_read_only_voters(struct warning_list *list, const struct loop *l
     }
 }
 
+static bool trusts_other_files(const struct config_tls *used, const struct config_tls *next)
+{
+    return used->on && next->on &&
+           (strcmp(used->ca, next->ca) != 0 || strcmp(used->crl, next->crl) != 0);
+}
+
+/* Whether the configuration file now names other CAs or revocation lists. */
+static bool has_moved_trust(const struct config *used)
+{
+    char ignored[CONFIG_ERROR_MAX];
+    struct config *next = malloc(sizeof *next);
+    const bool is_read = next != NULL && config_read(used->path, next, ignored);
+    bool moved = is_read && trusts_other_files(&used->peer_tls, &next->peer_tls);
+    for (uint32_t i = 0; is_read && i < used->listeners_count && i < next->listeners_count; i++) {
+        moved = moved || trusts_other_files(&used->listeners[i].tls, &next->listeners[i].tls);
+    }
+    free(next);
+    return moved;
+}
+
+static void add_restart(struct warning_list *list, struct loop *l)
+{
+    struct stat status;
+    if (stat(l->config->path, &status) == 0 && S_ISREG(status.st_mode) &&
+        memcmp(&status.st_ctim, &l->config_changed, sizeof status.st_ctim) != 0) {
+        l->config_changed = status.st_ctim;
+        l->has_moved_trust = has_moved_trust(l->config);
+    }
+    if (l->has_moved_trust) {
+        add(list, "its configuration now names other files in \"ca\" or \"crl\", and revocations "
+                  "in those have no effect yet; restart it");
+    }
+}
+
 static void add_audit(struct warning_list *list, const struct loop *l)
 {
     char problem[AUDIT_PROBLEM_MAX];
@@ -154,6 +189,7 @@ void loop_update_warnings(struct loop *l)
         add_port(list, l->ports[i].listener, l->ports[i].certificates, "clients", "tls");
     }
     add_peers(list, l);
+    add_restart(list, l);
     add_role(list, l);
     add_read_only_voters(list, l);
     add_certificates(list, l->files->other_cells, /* address= */ NULL, "other cells");
