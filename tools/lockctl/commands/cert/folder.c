@@ -205,14 +205,17 @@ bool cert_folder_read(const struct cert_folder *folder, const char *name, X509 *
     return good;
 }
 
-/* Reads those certificates of a file that haven't expired.  The file may be missing. */
-static bool read_superseded(const struct cert_folder *f, const char *path,
-                            OPENSSL_STACK **ret_items)
+bool cert_folder_read_superseded(const struct cert_folder *folder, const char *name,
+                                 OPENSSL_STACK **ret_items)
 {
+    char path[PATH_MAX];
+    if (!cert_folder_path(folder, name, CERT_SUPERSEDED, path)) {
+        return false;
+    }
     if (access(path, F_OK) != 0) {
         return true;
     }
-    const bool good = read_file(f, path, CERT_CERTIFICATE, "", ret_items);
+    const bool good = read_file(folder, path, CERT_CERTIFICATE, "", ret_items);
     for (int i = OPENSSL_sk_num(*ret_items) - 1; i >= 0; i--) {
         if (certificate_has_expired(OPENSSL_sk_value(*ret_items, i))) {
             X509_free(OPENSSL_sk_delete(*ret_items, i));
@@ -230,7 +233,7 @@ static bool keep_superseded(const struct cert_folder *f, const char *name)
         cert_folder_read(f, name, &replaced) &&
         (replaced == NULL ||
          (cert_folder_path(f, name, CERT_SUPERSEDED, path) &&
-          read_superseded(f, path, &earlier) &&
+          cert_folder_read_superseded(f, name, &earlier) &&
           write_path(f, path, CERT_CERTIFICATE, replaced, earlier)));
     X509_free(replaced);
     free_items(CERT_CERTIFICATE, earlier);

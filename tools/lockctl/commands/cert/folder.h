@@ -57,6 +57,10 @@ bool cert_folder_read(const struct cert_folder *folder, const char *name, X509 *
  * NAME.superseded until it expires, and can still be revoked. */
 bool cert_folder_write(const struct cert_folder *folder, const char *name,
                        const struct certificate *certificate);
+/* Reads the certificates of NAME.superseded that haven't expired.  The file may be missing.  The
+ * caller frees `*ret_items`, which starts as NULL, and its certificates. */
+bool cert_folder_read_superseded(const struct cert_folder *folder, const char *name,
+                                 OPENSSL_STACK **ret_items);
 /* Writes what a machine needs to the folder `dir`: ca.pem, crl.pem, and the files of NAME as
  * NEW_NAME.pem and .key.  Other items in these files, such as a CA's key, are left out. */
 bool cert_folder_export(const struct cert_folder *folder, const char *name, const char *dir,

@@ -271,6 +271,22 @@ static void put_endpoints(FILE *file, const struct setup_plan *plan, bool only_v
     }
 }
 
+/* Writes each certificate that a removal would revoke as a line of base64. */
+static void put_issued(FILE *file, const struct plan_replica *r)
+{
+    for (size_t i = 0; i < json_array_size(r->issued); i++) {
+        const char *pem = json_string_value(json_array_get(r->issued, i));
+        const char *c = pem != NULL ? strchr(pem, '\n') : NULL;
+        fputs("issued=", file);
+        for (; c != NULL && *c != '-' && *c != 0; c++) {
+            if (*c != '\n') {
+                fputc(*c, file);
+            }
+        }
+        fputc('\n', file);
+    }
+}
+
 static bool write_manifest(const struct folders *f, const char *folder,
                            const struct plan_replica *r)
 {
@@ -286,7 +302,11 @@ static bool write_manifest(const struct folders *f, const char *folder,
             f->plan.cell, f->plan.id, f->plan.version, r->id, r->instance,
             r->joins ? "yes" : "no", plan_address(&r->host, 0, address));
     put_endpoints(t.file, &f->plan, /* only_voters= */ false);
-    fputs(r->own != NULL ? "\nexisting=yes\n" : "\n", t.file);
+    fputc('\n', t.file);
+    if (r->own != NULL) {
+        fputs("existing=yes\n", t.file);
+        put_issued(t.file, r);
+    }
     return text_end(f, &t);
 }
 

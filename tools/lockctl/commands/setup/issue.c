@@ -11,6 +11,7 @@
 #include <openssl/x509v3.h>
 #include <string.h>
 #include <strings.h>
+#include <unistd.h>
 
 enum { NAME_SIZE = 256 };
 
@@ -23,19 +24,13 @@ static X509 *parse_certificate(const json_t *pem)
     return x509;
 }
 
-/* Adds the replica's current certificate to the list of its issued certificates, and drops
- * expired ones. */
-static enum exit_code remember_certificate(const struct folders *f, struct plan_replica *r)
+/* Adds a certificate to the list of the replica's issued certificates, and drops expired ones. */
+static enum exit_code remember(const struct folders *f, struct plan_replica *r, X509 *added)
 {
-    char file[CERT_FILE_SIZE];
-    X509 *present = NULL;
-    enum exit_code code = cert_find_replica(&f->tls, f->plan.cell, r->id, file, &present);
-    if (present == NULL) {
-        return code;
-    }
+    enum exit_code code = EXIT_DONE;
     for (size_t i = json_array_size(r->issued); i-- > 0;) {
         X509 *x509 = parse_certificate(json_array_get(r->issued, i));
-        if (x509 == NULL || certificate_has_expired(x509) || X509_cmp(x509, present) == 0) {
+        if (x509 == NULL || certificate_has_expired(x509) || X509_cmp(x509, added) == 0) {
             json_array_remove(r->issued, i);
         }
         X509_free(x509);
@@ -43,13 +38,36 @@ static enum exit_code remember_certificate(const struct folders *f, struct plan_
     BIO *bio = BIO_new(BIO_s_mem());
     char *pem = NULL;
     const long size =
-        bio != NULL && PEM_write_bio_X509(bio, present) == 1 ? BIO_get_mem_data(bio, &pem) : 0;
+        bio != NULL && PEM_write_bio_X509(bio, added) == 1 ? BIO_get_mem_data(bio, &pem) : 0;
     if (size <= 0 || json_array_append_new(r->issued, json_stringn(pem, (size_t)size)) != 0) {
-        print_error(f->plan.ctl, file, "out of memory");
+        print_error(f->plan.ctl, r->host.name, "out of memory");
         code = EXIT_OTHER;
     }
     BIO_free(bio);
+    return code;
+}
+
+/* The same for the replica's current certificate. */
+static enum exit_code remember_certificate(const struct folders *f, struct plan_replica *r)
+{
+    char file[CERT_FILE_SIZE];
+    X509 *present = NULL;
+    enum exit_code code = cert_find_replica(&f->tls, f->plan.cell, r->id, file, &present);
+    code = present != NULL ? remember(f, r, present) : code;
     X509_free(present);
+    return code;
+}
+
+/* The same for the certificates that renewals have replaced. */
+static enum exit_code remember_superseded(struct folders *f, size_t at)
+{
+    OPENSSL_STACK *earlier = NULL;
+    enum exit_code code =
+        cert_folder_read_superseded(&f->tls, f->files[at], &earlier) ? EXIT_DONE : EXIT_OTHER;
+    for (X509 *x509 = NULL; (x509 = OPENSSL_sk_pop(earlier)) != NULL; X509_free(x509)) {
+        code = code != EXIT_DONE ? code : remember(f, &f->plan.replicas[at], x509);
+    }
+    OPENSSL_sk_free(earlier);
     return code;
 }
 
@@ -105,6 +123,12 @@ static bool keep_names(struct folders *f, struct plan_replica *r, const X509 *x5
     return good;
 }
 
+static bool has_key(const struct folders *f, size_t at)
+{
+    char path[PATH_MAX];
+    return cert_folder_path(&f->tls, f->files[at], ".key", path) && access(path, F_OK) == 0;
+}
+
 enum exit_code issue_keep_replicas(struct folders *f, int days)
 {
     bool usable[PLAN_REPLICAS_MAX] = {false};
@@ -113,16 +137,24 @@ enum exit_code issue_keep_replicas(struct folders *f, int days)
     for (size_t i = 0; code == EXIT_DONE && i < f->plan.count; i++) {
         X509 *x509 = NULL;
         code = cert_find_replica(&f->tls, f->plan.cell, f->plan.replicas[i].id, f->files[i], &x509);
-        if (x509 != NULL && !keep_names(f, &f->plan.replicas[i], x509)) {
+        if (code == EXIT_DONE && x509 == NULL) {
+            print_error(f->plan.ctl, f->plan.replicas[i].host.name,
+                        "setup needs the certificate that this replica uses, to keep its names and "
+                        "to revoke it later; copy it, without its key, to %s/%s.pem",
+                        f->tls.dir, f->files[i]);
+            code = EXIT_CONFLICT;
+        } else if (x509 != NULL && !keep_names(f, &f->plan.replicas[i], x509)) {
             code = EXIT_USAGE;
         }
-        usable[i] = x509 != NULL && !has_new_names && cert_folder_has_issued(&f->tls, x509) &&
-                    !certificate_has_expired(x509) && !cert_folder_is_revoked(&f->tls, x509);
+        usable[i] = x509 != NULL && !has_new_names && has_key(f, i) &&
+                    cert_folder_has_issued(&f->tls, x509) && !certificate_has_expired(x509) &&
+                    !cert_folder_is_revoked(&f->tls, x509);
         X509_free(x509);
     }
     for (size_t i = 0; code == EXIT_DONE && i < f->plan.count; i++) {
         code = usable[i] ? remember_certificate(f, &f->plan.replicas[i])
                          : issue_replica(f, i, days);
+        code = code != EXIT_DONE ? code : remember_superseded(f, i);
     }
     return code;
 }
