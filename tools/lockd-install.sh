@@ -188,7 +188,8 @@ refuse_second_store() {
 # The machine may have been installed again, so only the cell knows.  A cell forms with the
 # stores of all founders, and a replica that joins gets its vote with a store.
 check_never_had_store() {
-    answers=$(ask_others "$stage")
+    # A replica that hasn't joined yet lists all its peers as voters.
+    answers=$(ask_others "$stage" | sed '/"cell_id":"0*"/d')
     if [ -n "$backup" ]; then
         ! echo "$answers" | grep -q '"serving":true' ||
             die "the cell $cell is still serving; a restored one would grant the same locks"
@@ -391,6 +392,15 @@ EOF
     done <<EOF
 $(dropped_files crl)
 EOF
+    issued=$(sed -n 's/^issued=//p' "$manifest" | tr -d '\r')
+    while read -r path; do
+        [ -z "$path" ] || tr -d ' \r\n' <"$path" | grep -qF "$issued" ||
+            die "lockctl setup doesn't know the certificate $path, so it could never revoke it." \
+                "Copy it over this replica's certificate in the folder of --ca-from, delete the" \
+                "key beside that one, and repeat lockctl setup --existing"
+    done <<EOF
+$(dropped_files cert)
+EOF
     refusal=$(ask_others "$stage" | refusals | first_error)
     [ -z "$refusal" ] ||
         die "these certificates would cut this replica off from $refusal. First make all hosts" \
@@ -461,6 +471,7 @@ install_files() {
         if [ -n "$known$existing" ] && [ -e "$config" ] && is_active &&
             [ "$(without_peers "$config")" != "$(without_peers "$stage/lockd.json")" ]; then
             restart=yes
+            touch "$files/reconfigured"
         fi
         [ -n "$known" ] || [ ! -e "$config" ] || set_aside "$config"
         cp -p "$stage/lockd.json" "$stage/config"
@@ -494,6 +505,12 @@ make_store() {
     fi
 }
 
+# A replica creates its socket when it starts.
+needs_restart() {
+    [ -n "$restart" ] ||
+        find "$files/reconfigured" -newer "$store/lockd.sock" 2>/dev/null | grep -q .
+}
+
 # An update doesn't start a replica that an operator has stopped.
 start_or_reload() {
     done="replica $replica of the cell $cell is ${fresh:+installed}${ran:+up to date}"
@@ -508,7 +525,7 @@ start_or_reload() {
     elif is_active; then
         systemctl reload "$unit"
         echo "$done, and runs as $unit"
-        [ -z "$restart" ] ||
+        ! needs_restart ||
             echo "its configuration has changed; when lockctl health exits with 0:" \
                 "systemctl restart $unit"
     else

@@ -63,6 +63,10 @@ def running(count):
         yield site
 
 
+def health(site):
+    return site.admin("lockctl health").stdout
+
+
 def whoami(site, name, folder="a/tls"):
     return site.admin(f"lockctl --cert {folder}/client-{name}.pem --key {folder}/client-{name}.key "
                       "whoami")
@@ -101,6 +105,17 @@ def _():
         output = ok(setup(site, f"--remove {first.host}"))
         told(output, "  lockctl member remove")
         follow(site, output)
+        site.wait_healthy(3)
+
+
+@case("a new host is installed while another new one hasn't joined yet")
+def _():
+    with running(1) as site:
+        second, third = site.machine(), site.machine()
+        added = ok(setup(site, f"--add {second.host} --add {third.host}"))
+        install(second)
+        install(third)
+        follow(site, added)
         site.wait_healthy(3)
 
 
@@ -383,7 +398,8 @@ def _():
     with new_site() as site:
         machine, = configure_by_hand(site, (2,))
         take_over = "rm -rf a; lockctl setup --existing --ca-from {} 2/lockd.json"
-        ok(site.shell("cp -r tls old; lockctl cert --dir other ca; lockctl cert --dir tls client x;"
+        ok(site.shell("cp -r tls old; lockctl cert --dir other ca; cp tls/replica-2.pem other;"
+                      "lockctl cert --dir tls client x;"
                       f"lockctl cert --dir tls revoke tls/client-x.pem;"
                       f"cp tls/crl.pem {machine.root}/etc/lockd/tls"))
         before = machine.config.read_text()
@@ -395,6 +411,73 @@ def _():
         ok(site.shell("lockctl setup --dir a --renew"))
         install(machine)
         ok(site.admin("lockctl --tls-name lb.example whoami"))
+
+
+@case("a takeover knows each certificate of a replica, so that its removal revokes them all")
+def _():
+    with new_site() as site:
+        kept, lost = configure_by_hand(site, (1, 2))
+        used = lost.root / "etc/lockd/tls/replica-2"
+        renew = f"lockctl cert --dir tls replica a 2 {site.address}"
+        take_over = "rm -rf a; lockctl setup --existing --ca-from tls 1/lockd.json 2/lockd.json"
+        ok(site.shell("rm tls/replica-2.*"))
+        assert "tls/replica-2.pem" in told(site.shell(take_over), "copy it, without its key, to")
+        assert not (site.folder / "a").exists()
+
+        ok(site.shell(f"{renew}; mkdir spare; cp tls/replica-2.* spare; {renew}; {take_over}"))
+        fails(OTHER, lost.try_install(), "could never revoke it")
+        ok(site.shell(f"cp {used}.pem tls; rm tls/replica-2.key"))
+        follow(site, ok(site.shell(take_over)))
+
+        asks = [f"lockctl --endpoints {kept.host} --only-given --cert {name}.pem --key {name}.key "
+                "whoami" for name in (used, "spare/replica-2")]
+        for ask in asks:
+            ok(site.admin(ask))
+        sockets = ",".join(f"unix:{machine.store}/lockd.sock" for machine in site.machines)
+        ok(site.shell(f"lockctl --endpoints {sockets} member remove 2"))
+        lost.stop()
+        ok(setup(site, f"--remove {lost.host}"))
+        install(kept)
+        for ask in asks:
+            wait_for("the refusal", lambda x=ask: b"revoked" in site.admin(x).stderr)
+
+
+@case("a replica that has missed its restart after a takeover is named until it restarts")
+def _():
+    with new_site() as site:
+        machine, = configure_by_hand(site, (1,))
+        ok(site.shell("lockctl setup --existing --ca-from tls 1/lockd.json"))
+        assert "systemctl restart" in machine.install()
+        ok(site.shell("lockctl cert --dir a/tls client x; lockctl cert --dir a/tls revoke "
+                      "a/tls/client-x.pem; lockctl setup --dir a --update"))
+        assert "systemctl restart" in machine.install()
+        told(lambda: site.admin("lockctl health"), "have no effect yet; restart it")
+        ok(site.admin("lockctl health"))  # The printed restart waits for this.
+        machine.stop()
+        machine.start()
+        follow(site, "  . a/admin.env\n  lockctl health")
+        wait_refused(site, "x")
+        assert "systemctl restart" not in machine.install()
+
+
+@case("a master that trusts two CAs and is given only the wrong one still admits its clients")
+def _():
+    with running(1) as site:
+        machine, = site.machines
+        files = machine.config.with_suffix("")
+        ok(site.shell(f"lockctl cert --dir b ca; cat b/ca.pem >>{files}/ca.pem"))
+        wait_for("the warning", lambda: b'remove it from "ca"' in health(site))
+        shutil.copy(site.folder / "a/tls/ca.pem", files)
+        follow(site, "  . a/admin.env\n  lockctl health")
+
+        ok(site.shell("lockctl cert --dir b client x;"
+                      f"cat b/crl.pem >>{files}/crl.pem; cat b/ca.pem >>{files}/ca.pem"))
+        wait_for("both CAs", lambda: whoami(site, "x", "b").returncode == 0)
+        shutil.copy(site.folder / "b/ca.pem", files)
+        wait_for("the refusal", lambda: health(site).count(b"the old ones stay") == 2)
+        ok(site.admin("lockctl put motd hello"))
+        ok(site.shell(f"cp a/tls/ca.pem a/tls/crl.pem {files}"))
+        follow(site, "  . a/admin.env\n  lockctl health")
 
 
 main()
