@@ -146,23 +146,35 @@ struct tls_context *loop_http_certificates(const struct loop *l)
     return source != NULL ? tls_source_context(source) : NULL;
 }
 
+static void update_peers(struct loop *l, bool now)
+{
+    struct tls_context *before = tls_context_share(tls_source_context(l->files->peers));
+    const bool is_new = update(l->files->peers, &l->files->peers_load, "replicas", now);
+    struct tls_context *context = tls_source_context(l->files->peers);
+    /* Replicas that are all revoked, perhaps with their CA, stay together until they are
+     * renewed. */
+    const bool is_valid = !tls_source_is_revoked(l->files->peers);
+    if (is_valid) {
+        peers_revoke(l->peers, context);
+    }
+    /* Open connections show the certificates from before a renewal.  With them, a master that has
+     * lost the new CA would stay the master, and refuse all renewed clients. */
+    if (is_new && (tls_context_is_read_only(before) != tls_context_is_read_only(context) ||
+                   (is_valid && tls_context_lacks_a_ca(context, before)))) {
+        peers_redial(l->peers);
+    }
+    if (is_valid && is_new) {
+        clients_revoke(l->clients, CONN_PORT_PEERS, tls_context_share(context));
+    }
+    tls_context_release(before);
+}
+
 static void update_all(struct loop *l, bool now)
 {
     demand_tls(l);
     update_needs(l);
-    const bool was_read_only = loop_is_read_only(l);
-    const bool has_new_peers = update(l->files->peers, &l->files->peers_load, "replicas", now);
-    if (was_read_only != loop_is_read_only(l)) {
-        peers_redial(l->peers);
-    }
-    /* Replicas that are all revoked, perhaps with their CA, stay together until they are
-     * renewed. */
-    if (l->files->peers != NULL && !tls_source_is_revoked(l->files->peers)) {
-        struct tls_context *context = tls_source_context(l->files->peers);
-        peers_revoke(l->peers, context);
-        if (has_new_peers) {
-            clients_revoke(l->clients, CONN_PORT_PEERS, tls_context_share(context));
-        }
+    if (l->files->peers != NULL) {
+        update_peers(l, now);
     }
     for (uint32_t i = 0; i < l->ports_count; i++) {
         struct tls_source *certificates = l->ports[i].certificates;

@@ -181,6 +181,18 @@ struct tls_context *tls_context_share(struct tls_context *context)
     return context;
 }
 
+bool tls_context_lacks_a_ca(const struct tls_context *context, const struct tls_context *other)
+{
+    bool found = true;
+    for (int i = 0; found && i < sk_X509_num(other->cas); i++) {
+        found = false;
+        for (int k = 0; !found && k < sk_X509_num(context->cas); k++) {
+            found = X509_cmp(sk_X509_value(other->cas, i), sk_X509_value(context->cas, k)) == 0;
+        }
+    }
+    return !found;
+}
+
 void tls_context_release(struct tls_context *context)
 {
     if (context != NULL && atomic_fetch_sub(&context->references, 1) == 1) {

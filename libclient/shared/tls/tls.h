@@ -87,6 +87,9 @@ bool tls_context_has_host(const struct tls_context *context, const char *host);
 #define TLS_READ_ONLY_URI "lockd://%s/read-replica/%u"
 bool tls_context_is_read_only(const struct tls_context *context);
 
+/* Whether `other` trusts a CA that `context` doesn't. */
+bool tls_context_lacks_a_ca(const struct tls_context *context, const struct tls_context *other);
+
 enum { TLS_LIST_VERSIONS_MAX = 16 };
 
 /* Which revocation list of each CA is in use.  Further CAs are left out. */

@@ -214,6 +214,24 @@ def _():
         drill.release(kept)
 
 
+@case("a master that loses the new CA during a change is cut off from the renewed replicas")
+def _():
+    with protected() as drill:
+        master, followers = drill.cell.master(), drill.cell.followers()
+        ok(drill.shell("cp -r tls before"))
+        drill.follow(TRUST_BOTH)
+        drill.distribute("ca.pem", "crl.pem")
+        drill.follow(REPLACE)
+        for replica in followers:
+            drill.deliver(replica, *own_files(replica))
+        drill.wait_loaded()
+        ok(drill.shell("cp before/ca.pem before/crl.pem tls"))
+        drill.deliver(master, "ca.pem", "crl.pem")
+        for replica in followers:
+            refusal = rf"peer.unreachable replica={replica.number} .* not from a CA that is trusted"
+            wait_for(f"the master to lose {replica}", lambda x=refusal: re.search(x, master.log()))
+
+
 @case("a CA without a list is named by health; replicas keep the files that let them connect")
 def _():
     with protected() as drill:
