@@ -396,8 +396,9 @@ EOF
     while read -r path; do
         [ -z "$path" ] || tr -d ' \r\n' <"$path" | grep -qF "$issued" ||
             die "lockctl setup doesn't know the certificate $path, so it could never revoke it." \
-                "Copy it over this replica's certificate in the folder of --ca-from, delete the" \
-                "key beside that one, and repeat lockctl setup --existing"
+                "In the cell's folder DIR, find this replica's tls/NAME.pem, and append the" \
+                "certificate to tls/NAME.superseded; run lockctl setup --dir DIR --update, and" \
+                "deliver again"
     done <<EOF
 $(dropped_files cert)
 EOF

@@ -47,25 +47,22 @@ static enum exit_code remember(const struct folders *f, struct plan_replica *r, 
     return code;
 }
 
-/* The same for the replica's current certificate. */
+/* The same for the replica's current certificate.  A replica that was configured by hand may also
+ * have superseded ones that setup didn't issue. */
 static enum exit_code remember_certificate(const struct folders *f, struct plan_replica *r)
 {
     char file[CERT_FILE_SIZE];
-    X509 *present = NULL;
-    enum exit_code code = cert_find_replica(&f->tls, f->plan.cell, r->id, file, &present);
-    code = present != NULL ? remember(f, r, present) : code;
-    X509_free(present);
-    return code;
-}
-
-/* The same for the certificates that renewals have replaced. */
-static enum exit_code remember_superseded(struct folders *f, size_t at)
-{
+    X509 *x509 = NULL;
     OPENSSL_STACK *earlier = NULL;
-    enum exit_code code =
-        cert_folder_read_superseded(&f->tls, f->files[at], &earlier) ? EXIT_DONE : EXIT_OTHER;
-    for (X509 *x509 = NULL; (x509 = OPENSSL_sk_pop(earlier)) != NULL; X509_free(x509)) {
-        code = code != EXIT_DONE ? code : remember(f, &f->plan.replicas[at], x509);
+    enum exit_code code = cert_find_replica(&f->tls, f->plan.cell, r->id, file, &x509);
+    if (code == EXIT_DONE && r->own != NULL &&
+        !cert_folder_read_superseded(&f->tls, file, &earlier)) {
+        code = EXIT_OTHER;
+    }
+    x509 = x509 != NULL ? x509 : OPENSSL_sk_pop(earlier);
+    for (; x509 != NULL; x509 = OPENSSL_sk_pop(earlier)) {
+        code = code != EXIT_DONE ? code : remember(f, r, x509);
+        X509_free(x509);
     }
     OPENSSL_sk_free(earlier);
     return code;
@@ -154,7 +151,6 @@ enum exit_code issue_keep_replicas(struct folders *f, int days)
     for (size_t i = 0; code == EXIT_DONE && i < f->plan.count; i++) {
         code = usable[i] ? remember_certificate(f, &f->plan.replicas[i])
                          : issue_replica(f, i, days);
-        code = code != EXIT_DONE ? code : remember_superseded(f, i);
     }
     return code;
 }
