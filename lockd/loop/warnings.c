@@ -153,6 +153,30 @@ static void add_restart(struct warning_list *list, struct loop *l)
     }
 }
 
+/* If all replicas get an old list, comparing them shows nothing. */
+static void add_undone_revocations(struct warning_list *list, struct loop *l)
+{
+    struct wire_revocation_list used[GATEWAY_REVOCATION_LISTS_MAX] = {{.ca = 0}};
+    const uint32_t count = loop_list_revocation_lists(l, used);
+    bool is_undone = false;
+    for (struct wire_revocation_list *u = used; u < used + count; u++) {
+        for (size_t i = 0; i < GATEWAY_REVOCATION_LISTS_MAX; i++) {
+            const struct wire_revocation_list *newest = &l->newest_lists[i];
+            if (newest->ca == u->ca && newest->issued_ms >= u->issued_ms &&
+                newest->entries > u->entries) {
+                *u = *newest;
+                is_undone = true;
+            }
+        }
+    }
+    memcpy(l->newest_lists, used, sizeof used);
+    if (is_undone) {
+        add(list, "its revocation list was replaced by an older one, so it admits certificates "
+                  "that were revoked; deliver the current crl.pem, or restart it if you meant "
+                  "that");
+    }
+}
+
 static void add_audit(struct warning_list *list, const struct loop *l)
 {
     char problem[AUDIT_PROBLEM_MAX];
@@ -190,6 +214,7 @@ void loop_update_warnings(struct loop *l)
     }
     add_peers(list, l);
     add_restart(list, l);
+    add_undone_revocations(list, l);
     add_role(list, l);
     add_read_only_voters(list, l);
     add_certificates(list, l->files->other_cells, /* address= */ NULL, "other cells");

@@ -212,6 +212,14 @@ def _():
             shutil.copy(site.folder / "own/crl.pem", machine.config.with_suffix(""))
         wait_refused(site, "job", "own")
 
+        for machine in site.machines:
+            shutil.copy(site.folder / "a/tls/crl.pem", machine.config.with_suffix(""))
+        told(lambda: site.admin("lockctl health"), "its revocation list was replaced by an older")
+        for machine in site.machines:
+            shutil.copy(site.folder / "own/crl.pem", machine.config.with_suffix(""))
+        follow(site, "  . a/admin.env\n  lockctl health")
+        wait_refused(site, "job", "own")
+
 
 @case("the messages of a change of the CA lead from its beginning to its end")
 def _():
@@ -424,10 +432,11 @@ def _():
         assert "tls/replica-2.pem" in told(site.shell(take_over), "copy it, without its key, to")
         assert not (site.folder / "a").exists()
 
-        ok(site.shell(f"{renew}; mkdir spare; cp tls/replica-2.* spare; {renew}; {take_over}"))
+        ok(site.shell(f"{renew}; mkdir spare; cp tls/replica-2.* spare; {renew};"
+                      f"rm tls/replica-2.key; {take_over}"))
         fails(OTHER, lost.try_install(), "could never revoke it")
-        ok(site.shell(f"cp {used}.pem tls; rm tls/replica-2.key"))
-        follow(site, ok(site.shell(take_over)))
+        ok(site.shell(f"cat {used}.pem >>a/tls/replica-2.superseded"))
+        follow(site, ok(setup(site, "--update")))
 
         asks = [f"lockctl --endpoints {kept.host} --only-given --cert {name}.pem --key {name}.key "
                 "whoami" for name in (used, "spare/replica-2")]
