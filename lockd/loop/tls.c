@@ -112,7 +112,8 @@ static bool update(struct tls_source *c, struct certificates_load **load, const 
     return other;
 }
 
-/* The same for any source but the replicas', which must be updated first. */
+/* Like update(), but accepts no CA file that the port for replicas has refused.  That port must
+ * be updated first. */
 static bool follow_peers(const struct loop *l, struct tls_source *c,
                          struct certificates_load **load, const char *whom, bool now)
 {

@@ -131,7 +131,9 @@ static bool has_moved_trust(const struct config *used)
     char ignored[CONFIG_ERROR_MAX];
     struct config *next = malloc(sizeof *next);
     const bool is_read = next != NULL && config_read(used->path, next, ignored);
-    bool moved = is_read && trusts_other_files(&used->peer_tls, &next->peer_tls);
+    bool moved = is_read && (trusts_other_files(&used->peer_tls, &next->peer_tls) ||
+                             trusts_other_files(&used->other_cells.tls, &next->other_cells.tls) ||
+                             trusts_other_files(&used->http.tls, &next->http.tls));
     for (uint32_t i = 0; is_read && i < used->listeners_count && i < next->listeners_count; i++) {
         moved = moved || trusts_other_files(&used->listeners[i].tls, &next->listeners[i].tls);
     }
@@ -139,6 +141,7 @@ static bool has_moved_trust(const struct config *used)
     return moved;
 }
 
+/* Warns that a restart is needed.  Reads the configuration file only when it has changed. */
 static void add_restart(struct warning_list *list, struct loop *l)
 {
     struct stat status;
@@ -153,7 +156,8 @@ static void add_restart(struct warning_list *list, struct loop *l)
     }
 }
 
-/* If all replicas get an old list, comparing them shows nothing. */
+/* Compares the revocation lists with the newest ones that this replica has used.  `health` only
+ * compares replicas with each other, which shows nothing if all were given the same old list. */
 static void add_undone_revocations(struct warning_list *list, struct loop *l)
 {
     struct wire_revocation_list used[GATEWAY_REVOCATION_LISTS_MAX] = {{.ca = 0}};
@@ -172,8 +176,8 @@ static void add_undone_revocations(struct warning_list *list, struct loop *l)
     memcpy(l->newest_lists, used, sizeof used);
     if (is_undone) {
         add(list, "its revocation list was replaced by an older one, so it admits certificates "
-                  "that were revoked; deliver the current crl.pem, or restart it if you meant "
-                  "that");
+                  "that were revoked; deliver the current crl.pem, or restart the replica to "
+                  "keep the older list");
     }
 }
 

@@ -67,6 +67,10 @@ def health(site):
     return site.admin("lockctl health").stdout
 
 
+def wait_no_finding(site):
+    wait_for("health without a finding", lambda: re.fullmatch(b"healthy: .*\n", health(site)), 30)
+
+
 def whoami(site, name, folder="a/tls"):
     return site.admin(f"lockctl --cert {folder}/client-{name}.pem --key {folder}/client-{name}.key "
                       "whoami")
@@ -217,7 +221,7 @@ def _():
         told(lambda: site.admin("lockctl health"), "its revocation list was replaced by an older")
         for machine in site.machines:
             shutil.copy(site.folder / "own/crl.pem", machine.config.with_suffix(""))
-        follow(site, "  . a/admin.env\n  lockctl health")
+        wait_no_finding(site)
         wait_refused(site, "job", "own")
 
 
@@ -464,9 +468,23 @@ def _():
         ok(site.admin("lockctl health"))  # The printed restart waits for this.
         machine.stop()
         machine.start()
-        follow(site, "  . a/admin.env\n  lockctl health")
+        wait_no_finding(site)
         wait_refused(site, "x")
         assert "systemctl restart" not in machine.install()
+
+
+@case("a replica asks for a restart when its configuration names another CA file for browsers")
+def _():
+    with new_site() as site:
+        machine, = configure_by_hand(site, (1,))
+        config = json.loads(machine.config.read_text())
+        http = {"listen": f"{site.address}:7851", "tls": dict(config["tls"])}
+        machine.stop()
+        machine.config.write_text(json.dumps({**config, "http": http}))
+        machine.start()
+        http["tls"]["ca"] = str(site.folder / "tls/ca.pem")
+        machine.config.write_text(json.dumps({**config, "http": http}))
+        wait_for("the warning", lambda: "have no effect yet; restart it" in machine.log())
 
 
 @case("a master that trusts two CAs and is given only the wrong one still admits its clients")
@@ -477,7 +495,7 @@ def _():
         ok(site.shell(f"lockctl cert --dir b ca; cat b/ca.pem >>{files}/ca.pem"))
         wait_for("the warning", lambda: b'remove it from "ca"' in health(site))
         shutil.copy(site.folder / "a/tls/ca.pem", files)
-        follow(site, "  . a/admin.env\n  lockctl health")
+        wait_no_finding(site)
 
         ok(site.shell("lockctl cert --dir b client x;"
                       f"cat b/crl.pem >>{files}/crl.pem; cat b/ca.pem >>{files}/ca.pem"))
@@ -486,7 +504,7 @@ def _():
         wait_for("the refusal", lambda: health(site).count(b"the old ones stay") == 2)
         ok(site.admin("lockctl put motd hello"))
         ok(site.shell(f"cp a/tls/ca.pem a/tls/crl.pem {files}"))
-        follow(site, "  . a/admin.env\n  lockctl health")
+        wait_no_finding(site)
 
 
 main()
