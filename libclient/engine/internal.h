@@ -295,7 +295,7 @@ void engine_note_refusal(struct engine *e, const struct wire_reply *reply);
 
 #define ENGINE_ONLY_GIVEN                                                                      \
     "another cell of the group stores this name, but this client is restricted to the "        \
-    "endpoints that it was given; lift the restriction, or give it that cell's endpoints"
+    "endpoints that it was given; lift the restriction, or give it only that cell's endpoints"
 /* Record the newest state that an answer, or an event, has shown. */
 void engine_note_position(struct engine *e, const struct position *position);
 void engine_note_revision(struct engine *e, uint64_t revision);

@@ -250,7 +250,7 @@ func (k *call) recover(ctx context.Context, err *Error, failures int) *Error {
 	case data.Retry == "new" && c.config.OnlyGiven:
 		c.mu.Unlock()
 		return kind("moved", "another cell of the group stores this name, but the client may use "+
-			"only the given endpoints; turn off OnlyGiven, or give it that cell's endpoints")
+			"only the given endpoints; turn off OnlyGiven, or give it only that cell's endpoints")
 	case data.Retry == "new" && k.mayMove():
 		next := c.cellOf(data.Cell, data.Endpoints)
 		setDefault(&next, k.cell)

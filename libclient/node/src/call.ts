@@ -243,7 +243,8 @@ export class Call<T> {
   private async follow({ data }: LockdError): Promise<void> {
     if (this.engine.settings.onlyGiven) {
       throw new LockdError("moved", "another cell of the group stores this name, but the client " +
-        "may use only the given endpoints; turn off onlyGiven, or give it that cell's endpoints");
+        "may use only the given endpoints; turn off onlyGiven, or give it only that cell's " +
+        "endpoints");
     }
     this.moveTo(this.engine.masterOf(data.cell, data.endpoints) ?? this.master);
     this.engine.remember(topOf(this.request.name), this.master);

@@ -346,7 +346,7 @@ final class Call {
       dropNumber();
       if (engine.onlyGiven) {
         throw new LockdException("moved", "another cell of the group stores this name, but the "
-            + "client may use only the given endpoints; turn off onlyGiven, or give it that "
+            + "client may use only the given endpoints; turn off onlyGiven, or give it only that "
             + "cell's endpoints");
       }
       Cell next = engine.cellOf(directions, "cell");
