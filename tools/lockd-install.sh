@@ -396,9 +396,10 @@ EOF
     while read -r path; do
         [ -z "$path" ] || tr -d ' \r\n' <"$path" | grep -qF "$issued" ||
             die "lockctl setup doesn't know the certificate $path, so it could never revoke it." \
-                "In the cell's folder DIR, find this replica's tls/NAME.pem, and append the" \
-                "certificate to tls/NAME.superseded; run lockctl setup --dir DIR --update, and" \
-                "deliver again"
+                "If --ca-from was an old copy, it may lack others too, so start again with the" \
+                "newest copy. Otherwise find this replica's tls/NAME.pem in the cell's folder" \
+                "DIR, append the certificate to tls/NAME.superseded, run lockctl setup --dir" \
+                "DIR --update, and deliver again"
     done <<EOF
 $(dropped_files cert)
 EOF
