@@ -89,29 +89,6 @@ enum lease_command_type {
     LEASE_CMD_CLEANUP = 29, /* From the master: continue what earlier entries have left over. */
 };
 
-/* In if_generation or if_instance: no condition. */
-#define LEASE_ANY UINT64_MAX
-
-/* In ttl_ms: the file doesn't expire. */
-#define LEASE_TTL_NONE UINT64_MAX
-
-/* In quota_nodes and quota_bytes: no limit. */
-#define LEASE_QUOTA_NONE UINT64_MAX
-
-/* A *guard* makes a write depend on a lock: the write is refused unless the lock is held. */
-struct lease_guard {
-    struct bytes path; /* The lock's node. If `data` is NULL, the write has no guard. */
-    /* The fencing token under which the lock must be held; 0: the command's own session must
-     * hold the lock. */
-    uint64_t token;
-    enum lease_mode mode; /* The mode in which the lock must be held; 0 if `token` is 0. */
-};
-
-/* Request ids from `first` to `last`, both included. */
-struct lease_range {
-    uint64_t first, last;
-};
-
 struct lease_command {
     enum lease_command_type type;
 
@@ -286,25 +263,6 @@ __attribute__((warn_unused_result)) bool
 lease_command_decode(struct reader *r, struct lease_command *ret_command);
 
 /* ------------------------------------------------------------ transactions */
-
-enum lease_test {
-    LEASE_IF_EXISTS = 1,
-    LEASE_IF_MISSING = 2,
-    LEASE_IF_GENERATION = 3, /* The content has this generation; 0: the node is missing. */
-    LEASE_IF_INSTANCE = 4,
-    LEASE_IF_CONTENT = 5,
-    LEASE_IF_LOCKED = 6, /* The lock is held, or closed after a holder failed. */
-    LEASE_IF_FREE = 7,   /* The opposite of LEASE_IF_LOCKED; true for a missing node. */
-    LEASE_IF_HELD = 8,   /* The lock is held as the condition's `guard` specifies. */
-};
-
-struct lease_condition {
-    enum lease_test test;
-    struct bytes path;
-    uint64_t number;          /* The value for LEASE_IF_GENERATION and LEASE_IF_INSTANCE. */
-    struct bytes content;     /* The value for LEASE_IF_CONTENT. */
-    struct lease_guard guard; /* The lock for LEASE_IF_HELD, which doesn't use `path`. */
-};
 
 static inline struct bytes lease_condition_path(const struct lease_condition *condition)
 {

@@ -292,12 +292,6 @@ struct lease_more {
 enum lease_rc lease_get_more(const struct lease_state *l, struct bytes path,
                              struct lease_more *ret_more);
 
-struct lease_child {
-    struct bytes name; /* Borrowed until the next change. */
-    struct lease_stat stat;
-    bool denied; /* The principal may not read it: only `stat.kind` is set. */
-};
-
 /* The path of the directory that contains the node at `path`; of the root, the root. */
 struct bytes lease_directory_of(struct bytes path);
 

@@ -9,47 +9,33 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "paxos/base/bytes.h"
+#include "lease/api/types.h"
 
 enum {
     LEASE_COMPONENT_MAX = 255,      /* Bytes of one name in a path. */
     LEASE_PATH_MAX = 1024,          /* Bytes of a path below /ls/<cell>/. */
     LEASE_DEPTH_MAX = 64,           /* Components of a path. */
     LEASE_CONTENT_MAX = 256 * 1024, /* Bytes of a file. */
-    LEASE_PRINCIPAL_MAX = 64,       /* Bytes of a principal's name. */
-    LEASE_ACL_NAME_MAX = 64,        /* Bytes of an ACL's name. */
     LEASE_ACL_LISTS_MAX = 32,       /* ACLs that one check of a right reads. */
     LEASE_LIST_MAX = 1000,          /* Names in one page of a list. */
     LEASE_WAITERS_SHOWN = 3,        /* Of a lock, in struct lease_lock. */
     LEASE_LONGEST_STEPS = 4096,     /* Locks that lease_longest() looks at. */
-    LEASE_LABEL_MAX = 128,          /* Bytes of a session's label, for display only. */
     LEASE_SECRET_MAX = 64,          /* Bytes of a session's secret. */
     LEASE_OUTCOMES_MAX = 256,       /* Outcomes that a session may leave unacknowledged. */
     LEASE_WAITING_MAX = 1024,       /* Acquires of a session that may wait at the same time. */
     LEASE_OWN_CLAIMS_MAX = 4096,    /* Claims of a session that one of its commands may delete. */
     LEASE_STEPS = 2048,             /* Of one log entry; see lease/state/leftover.h. */
-    LEASE_ACK_RANGES_MAX = 16,      /* Ranges of acknowledged request ids in one command. */
-    LEASE_SESSION_MS_MIN = 1000,    /* A session's lease. */
-    LEASE_SESSION_MS_MAX = 60000,
-    LEASE_SESSION_MS_DEFAULT = 12000,
-    LEASE_DELAY_MS_MAX = 60000,       /* The longest lock-delay. */
+    LEASE_SESSION_MS_DEFAULT = 12000, /* A session's lease. */
     LEASE_EVENT_CONTENT_MAX = 4096,   /* Bytes of content that an event may include. */
-    LEASE_PLACES_MAX = 10000,         /* The largest capacity of a semaphore. */
-    LEASE_TXN_MAX = 128,              /* Conditions and operations of a transaction together. */
     LEASE_TXN_READS_MAX = 256 * 1024, /* Bytes of content that a transaction may return. */
     /* Bytes of content that all transactions of a log entry may return. The master proposes
      * less, so the limit is reached only if files grow before the entry is applied. */
     LEASE_ENTRY_READS_MAX = 8 * 1024 * 1024,
     /* A session with this many bytes of unacknowledged transaction results is refused more. */
     LEASE_RESULTS_BYTES_MAX = 1024 * 1024,
-    LEASE_SEQUENCE_DIGITS = 16,  /* Digits at the end of a numbered name. */
     LEASE_NUMBER_TRIES_MAX = 20, /* Numbers tried for a numbered name, if they are in use. */
     LEASE_CLOCK_STEP_MS = 10000, /* How far one LEASE_CMD_CLOCK may advance the cell's clock. */
 };
-
-/* The range of a file's time to live: how long it exists without being written. */
-#define LEASE_TTL_MS_MIN UINT64_C(1000)
-#define LEASE_TTL_MS_MAX (UINT64_C(3650) * 24 * 3600 * 1000)
 
 /* Numbers that clients see stay below this, so that every JSON reader reads them exactly. A
  * counter that would reach it stops the replica. */
@@ -81,29 +67,6 @@ static inline uint32_t lease_limits_steps(const struct lease_limits *limits)
                            .waiters = 100000,                                                  \
                            .opens = 4000000,                                                   \
                            .history_bytes = UINT64_C(64) << 20})
-
-enum lease_kind {
-    LEASE_FILE = 1,
-    LEASE_DIRECTORY = 2,
-};
-
-/* What a principal may do with a node (Chubby, 2.2). For each right, a node names an ACL. The
- * empty name gives the right to every principal, a name without a file only to LEASE_ROOT. A
- * new node takes the names of its directory.
- *
- * An ACL is a file below acl/. It lists principals, one a line. "*" is any principal, and "#"
- * begins a comment. The line "list NAME" includes all principals of the ACL NAME, or none if
- * that has no file. A check reads at most LEASE_ACL_LISTS_MAX ACLs, each once, and those named
- * first come first. Further ones give no right. */
-enum lease_right {
-    LEASE_READ = 0,   /* Read content, metadata, ACL names and lock; list children; watch. */
-    LEASE_WRITE = 1,  /* Write or delete it, create children, acquire its lock in any mode. */
-    LEASE_CHANGE = 2, /* Change the names of its ACLs. */
-};
-
-enum {
-    LEASE_RIGHTS = 3,
-};
 
 /* This principal may do everything. It belongs to a replica's local socket, never to a listener
  * on a network. */
@@ -138,12 +101,6 @@ enum lease_change {
      * belong to a different cell. The event's instance is the highest so far. Only this event
      * may be more than one revision above the previous one. */
     LEASE_RELOCATED = 8,
-};
-
-/* The mode of a claim. Locks are advisory (Chubby, 2.4). */
-enum lease_mode {
-    LEASE_EXCLUSIVE = 1,
-    LEASE_SHARED = 2,
 };
 
 /* The result of a command or a query: LEASE_OK or a refusal. There are no codes for internal
@@ -185,22 +142,6 @@ enum lease_rc {
     LEASE_RC_MAP(LEASE_RC_ENUM)
 #undef LEASE_RC_ENUM
         LEASE_RC_LAST = LEASE_SEVERAL_TOP_NAMES,
-};
-
-/* The metadata of a node. */
-struct lease_stat {
-    enum lease_kind kind;
-    uint64_t instance;           /* Unique: a node that is created again gets a higher one. */
-    uint64_t content_generation; /* Grows with each write; from 1. For a directory 0. */
-    uint64_t lock_generation;    /* Grows with each new holding of the lock; from 0. */
-    uint64_t acl_generation;     /* Grows with each change of the ACL names; from 0. */
-    uint64_t checksum;           /* Of the content. */
-    uint64_t revision;           /* Of the cell, when content or ACLs last changed. */
-    uint64_t modified_wall_ms;   /* Wall clock of the proposing master; for display only. */
-    uint64_t size;               /* Bytes of content. */
-    uint64_t children;           /* How many a directory has. */
-    uint64_t lock_token;         /* Of the present holding; 0: the lock is not held. */
-    bool ephemeral;              /* Deleted as soon as it has no opener, claim or child. */
 };
 
 /* The allocator that lease/ uses. If `allocate` returns NULL, lease/ calls `exhausted`, which

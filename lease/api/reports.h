@@ -17,17 +17,7 @@
 #ifndef LEASE_API_REPORTS_H
 #define LEASE_API_REPORTS_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-/* Text or bytes, not necessarily followed by a NUL. */
-struct wire_text {
-    const char *data;
-    size_t size;
-};
-
-enum wire_mode { WIRE_MODE_NONE, WIRE_EXCLUSIVE, WIRE_SHARED };
+#include "lease/api/types.h"
 
 /* The longest lists in the result of cell.overview. */
 enum {
@@ -39,8 +29,6 @@ enum {
     WIRE_OVERVIEW_NAMES = 8,         /* Names of each reservation. */
 };
 
-#define WIRE_ANY UINT64_MAX /* A number that is absent: no condition, no limit, or not known. */
-
 /* Turns a list of entries into the members of a struct. */
 #define WIRE_MEMBERS(ENTRIES) ENTRIES(WIRE_DECLARE, WIRE_DECLARE_OBJECT, WIRE_DECLARE_LIST)
 #define WIRE_DECLARE(type, member, ...) WIRE_C_TYPE_##type member;
@@ -51,8 +39,8 @@ enum {
 #define WIRE_C_TYPE_NUMBER uint64_t
 #define WIRE_C_TYPE_HEX uint64_t
 #define WIRE_C_TYPE_BOOL bool
-#define WIRE_C_TYPE_TEXT struct wire_text
-#define WIRE_C_TYPE_MODE enum wire_mode
+#define WIRE_C_TYPE_TEXT struct bytes
+#define WIRE_C_TYPE_MODE enum lease_mode
 
 /* clang-format off */
 
@@ -246,7 +234,7 @@ struct wire_budget {
     LIST(wire_member, members, "members", REQUIRED, "The cell's members, by ascending id.") \
     FIELD(NUMBER, retired_id, "retired_id", OPTIONAL, \
           "The highest id of a former member, if no present member has a higher id.") \
-    LIST(wire_text, warnings, "warnings", OPTIONAL, \
+    LIST(bytes, warnings, "warnings", OPTIONAL, \
          "Sentences for this replica's operator about its connections and certificates.")
 
 struct wire_status {
@@ -259,8 +247,8 @@ struct wire_status {
 #define WIRE_QUOTA_ENTRIES(FIELD, OBJECT, LIST) \
     FIELD(TEXT, name, "name", OPTIONAL, "The directory that the quota limits.") \
     FIELD(TEXT, principal, "principal", OPTIONAL, "The principal that the quota limits.") \
-    FIELD(NUMBER, nodes, "nodes", OPTIONAL, "The limit on nodes.", .unset = WIRE_ANY) \
-    FIELD(NUMBER, bytes, "bytes", OPTIONAL, "The limit on content.", .unset = WIRE_ANY) \
+    FIELD(NUMBER, nodes, "nodes", OPTIONAL, "The limit on nodes.", .unset = LEASE_ANY) \
+    FIELD(NUMBER, bytes, "bytes", OPTIONAL, "The limit on content.", .unset = LEASE_ANY) \
     FIELD(NUMBER, used_nodes, "used_nodes", REQUIRED, "The nodes that count toward the quota.") \
     FIELD(NUMBER, used_bytes, "used_bytes", REQUIRED, "The content that counts toward the quota.")
 
@@ -414,7 +402,7 @@ struct wire_session_lock {
           "The Unix time at which the session was opened, for information only.") \
     WIRE_LEASE_ENTRIES(FIELD) \
     FIELD(NUMBER, renewed_ms_ago, "renewed_ms_ago", OPTIONAL, \
-          "How long ago this master renewed the lease, if it has.", .unset = WIRE_ANY) \
+          "How long ago this master renewed the lease, if it has.", .unset = LEASE_ANY) \
     FIELD(BOOL, ending, "ending", REQUIRED, "An operator has ended the session.") \
     WIRE_CLAIM_COUNT_ENTRIES(FIELD) \
     FIELD(NUMBER, opens, "opens", REQUIRED, "The number of open handles on ephemeral nodes.") \

@@ -212,17 +212,17 @@ struct lockd_lock *lockd_lock_next(const struct lockd_session *session,
 
 /* ------------------------------------------------------------------- files */
 
-struct wire_text client_text(const char *text)
+struct bytes client_text(const char *text)
 {
-    return (struct wire_text){.data = text, .size = text == NULL ? 0 : strlen(text)};
+    return (struct bytes){.chars = text, .size = text == NULL ? 0 : strlen(text)};
 }
 
 struct wire_request client_request(enum operation method, const char *name)
 {
     return (struct wire_request){.method = method,
                                  .name = client_text(name),
-                                 .if_generation = WIRE_ANY,
-                                 .if_instance = WIRE_ANY};
+                                 .if_generation = LEASE_ANY,
+                                 .if_instance = LEASE_ANY};
 }
 
 void client_clear_answer(struct lockd_answer **ret_answer)
@@ -280,7 +280,7 @@ struct wire_request client_put_request(const char *name, const void *content, si
 {
     struct wire_request r = client_request(OP_NODE_PUT, name);
     r.has_content = true;
-    r.content = (struct wire_text){.data = content, .size = size};
+    r.content = (struct bytes){.chars = content, .size = size};
     r.if_generation = if_generation;
     return r;
 }
@@ -306,7 +306,7 @@ enum lockd_rc lockd_put(struct lockd_client *client, struct lockd_session *sessi
 static struct wire_request create_request(const char *name, enum lockd_kind kind)
 {
     struct wire_request r = client_request(OP_NODE_CREATE, name);
-    r.kind = kind == LOCKD_DIRECTORY ? WIRE_DIRECTORY : WIRE_FILE;
+    r.kind = kind == LOCKD_DIRECTORY ? LEASE_DIRECTORY : LEASE_FILE;
     return r;
 }
 

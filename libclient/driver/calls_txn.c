@@ -96,7 +96,7 @@ static enum lockd_rc check_numbers(const struct lockd_op *o)
 static bool ttl_valid(int64_t ttl_ms)
 {
     return ttl_ms == 0 || ttl_ms == LOCKD_FOR_EVER ||
-           (ttl_ms >= (int64_t)WIRE_TTL_MS_MIN && ttl_ms <= (int64_t)WIRE_TTL_MS_MAX);
+           (ttl_ms >= (int64_t)LEASE_TTL_MS_MIN && ttl_ms <= (int64_t)LEASE_TTL_MS_MAX);
 }
 
 /* Like invalid(), for a limit, which the client also logs. */
@@ -139,9 +139,9 @@ static enum lockd_rc check_op(const struct lockd_op *o)
 
 /* `fault` is the reason if `sequencer` isn't one. */
 static enum lockd_rc guard_of_sequencer(const char *sequencer, const char *fault,
-                                        struct wire_guard *ret_guard)
+                                        struct lease_guard *ret_guard)
 {
-    return wire_parse_sequencer(client_text(sequencer), &ret_guard->name, &ret_guard->mode,
+    return wire_parse_sequencer(client_text(sequencer), &ret_guard->path, &ret_guard->mode,
                                 &ret_guard->token)
                ? LOCKD_OK
                : invalid(fault);
@@ -149,7 +149,7 @@ static enum lockd_rc guard_of_sequencer(const char *sequencer, const char *fault
 
 /* `fault` is the reason if the lock isn't this client's. */
 static enum lockd_rc guard_of_lock(const struct lockd_client *client, const struct lockd_lock *lock,
-                                   const char *fault, struct wire_guard *ret_guard)
+                                   const char *fault, struct lease_guard *ret_guard)
 {
     if (client_of_lock(lock) != client) {
         return invalid(fault);
@@ -176,16 +176,16 @@ static enum lockd_rc op_request(struct lockd_client *client, const struct lockd_
     }
     struct wire_request r = client_request(types[o.type].method, o.name);
     r.has_content = o.type == LOCKD_PUT || o.content != NULL;
-    r.content = (struct wire_text){.data = o.content == NULL && r.has_content ? "" : o.content,
+    r.content = (struct bytes){.chars = o.content == NULL && r.has_content ? "" : o.content,
                                    .size = o.content_size};
     if (o.kind == LOCKD_DIRECTORY) {
-        r.kind = WIRE_DIRECTORY;
+        r.kind = LEASE_DIRECTORY;
     } else if (o.type == LOCKD_CREATE) {
-        r.kind = WIRE_FILE;
+        r.kind = LEASE_FILE;
     }
-    r.if_generation = o.generation_given ? o.if_generation : WIRE_ANY;
-    r.if_instance = o.if_instance != 0 ? o.if_instance : WIRE_ANY;
-    r.ttl_ms = o.ttl_ms == LOCKD_FOR_EVER ? WIRE_NO_TTL : (uint64_t)o.ttl_ms;
+    r.if_generation = o.generation_given ? o.if_generation : LEASE_ANY;
+    r.if_instance = o.if_instance != 0 ? o.if_instance : LEASE_ANY;
+    r.ttl_ms = o.ttl_ms == LOCKD_FOR_EVER ? LEASE_TTL_NONE : (uint64_t)o.ttl_ms;
     r.sequential = o.sequential;
     r.parents = o.parents;
     r.handle = (uintptr_t)o.owner;
@@ -232,18 +232,18 @@ static enum lockd_rc check_condition(const struct lockd_condition *c)
 
 static enum lockd_rc condition_of(const struct lockd_client *client,
                                   const struct lockd_condition *given,
-                                  struct wire_condition *ret_condition)
+                                  struct lease_condition *ret_condition)
 {
-    static const enum wire_test tests[] = {
-        [LOCKD_IF_EXISTS] = WIRE_IF_EXISTS,
-        [LOCKD_IF_MISSING] = WIRE_IF_MISSING,
-        [LOCKD_IF_GENERATION] = WIRE_IF_GENERATION,
-        [LOCKD_IF_INSTANCE] = WIRE_IF_INSTANCE,
-        [LOCKD_IF_CONTENT] = WIRE_IF_CONTENT,
-        [LOCKD_IF_LOCKED] = WIRE_IF_LOCKED,
-        [LOCKD_IF_FREE] = WIRE_IF_FREE,
-        [LOCKD_IF_HELD] = WIRE_IF_HELD,
-        [LOCKD_IF_LOCK] = WIRE_IF_HELD,
+    static const enum lease_test tests[] = {
+        [LOCKD_IF_EXISTS] = LEASE_IF_EXISTS,
+        [LOCKD_IF_MISSING] = LEASE_IF_MISSING,
+        [LOCKD_IF_GENERATION] = LEASE_IF_GENERATION,
+        [LOCKD_IF_INSTANCE] = LEASE_IF_INSTANCE,
+        [LOCKD_IF_CONTENT] = LEASE_IF_CONTENT,
+        [LOCKD_IF_LOCKED] = LEASE_IF_LOCKED,
+        [LOCKD_IF_FREE] = LEASE_IF_FREE,
+        [LOCKD_IF_HELD] = LEASE_IF_HELD,
+        [LOCKD_IF_LOCK] = LEASE_IF_HELD,
     };
     struct lockd_condition c;
     const enum lockd_rc rc =
@@ -251,7 +251,7 @@ static enum lockd_rc condition_of(const struct lockd_client *client,
     if (rc != LOCKD_OK) {
         return rc;
     }
-    *ret_condition = (struct wire_condition){.test = tests[c.test], .number = c.number};
+    *ret_condition = (struct lease_condition){.test = tests[c.test], .number = c.number};
     if (c.test == LOCKD_IF_LOCK) {
         return guard_of_lock(client, c.lock,
                              "lock belongs to a different client; use LOCKD_IF_HELD",
@@ -260,9 +260,9 @@ static enum lockd_rc condition_of(const struct lockd_client *client,
     if (c.test == LOCKD_IF_HELD) {
         return guard_of_sequencer(c.name, "name" CLIENT_NO_SEQUENCER, &ret_condition->guard);
     }
-    ret_condition->name = client_text(c.name);
+    ret_condition->path = client_text(c.name);
     ret_condition->content =
-        (struct wire_text){.data = c.content == NULL ? "" : c.content, .size = c.content_size};
+        (struct bytes){.chars = c.content == NULL ? "" : c.content, .size = c.content_size};
     return LOCKD_OK;
 }
 
@@ -339,12 +339,12 @@ static enum lockd_rc translate(struct lockd_client *client, const struct sized_a
     const size_t operations = then->count + otherwise->count;
     const size_t names = client->plain_names ? operations + conditions->count : 0;
     struct wire_request *operation = calloc(
-        1, operations * sizeof *operation + conditions->count * sizeof(struct wire_condition) +
+        1, operations * sizeof *operation + conditions->count * sizeof(struct lease_condition) +
                names * sizeof(struct client_name));
     if (operation == NULL) {
         return LOCKD_E_NO_MEMORY;
     }
-    struct wire_condition *condition = (struct wire_condition *)(operation + operations);
+    struct lease_condition *condition = (struct lease_condition *)(operation + operations);
     t->memory = operation;
     t->request = client_request(OP_NODE_TXN, /* name= */ NULL);
     t->request.conditions = condition;
@@ -366,8 +366,8 @@ static enum lockd_rc translate(struct lockd_client *client, const struct sized_a
     struct client_name *full = (struct client_name *)(condition + conditions->count);
     for (size_t i = 0; i < names && rc == LOCKD_OK; i++) {
         const bool is_operation = i < operations;
-        struct wire_text *name =
-            is_operation ? &operation[i].name : &condition[i - operations].name;
+        struct bytes *name =
+            is_operation ? &operation[i].name : &condition[i - operations].path;
         *name = client_full_text(client, *name, is_operation && operation[i].sequential, &full[i]);
     }
     return rc;
@@ -390,9 +390,9 @@ static enum lockd_rc txn_request(struct lockd_client *client, const struct lockd
         return invalid("txn->" CLIENT_WRONG_SIZE);
     }
     /* Check each count first, because their sum could overflow. */
-    if (txn.conditions_count > WIRE_TXN_MAX || txn.then_count > WIRE_TXN_MAX ||
-        txn.otherwise_count > WIRE_TXN_MAX ||
-        txn.conditions_count + txn.then_count + txn.otherwise_count > WIRE_TXN_MAX) {
+    if (txn.conditions_count > LEASE_TXN_MAX || txn.then_count > LEASE_TXN_MAX ||
+        txn.otherwise_count > LEASE_TXN_MAX ||
+        txn.conditions_count + txn.then_count + txn.otherwise_count > LEASE_TXN_MAX) {
         return refuse(client,
                       "txn must have at most 128 conditions and operations; split it");
     }

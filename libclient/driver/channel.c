@@ -146,7 +146,7 @@ static bool send_output(struct engine_channel *c, struct engine *e)
             return reported;
         }
         const ssize_t size =
-            connection_send(&c->connection, request->output.data, request->output.size);
+            connection_send(&c->connection, request->output.chars, request->output.size);
         if (size >= 0) {
             engine_sent(e, channel_now_ms(), c->link, (size_t)size);
             reported = true;

@@ -61,7 +61,7 @@ static enum lockd_rc make_engine(struct lockd_client *client,
                                  const struct lockd_client_options *o, enum engine_use use,
                                  lockd_done *notified, void *context)
 {
-    char label[WIRE_LABEL_MAX + 1];
+    char label[LEASE_LABEL_MAX + 1];
     default_label(label, sizeof label);
     const struct engine_config config = {
         .endpoints = o->endpoints,

@@ -119,7 +119,7 @@ struct client_named_request {
  * `is_prefix`, a slash at the end of the name is kept. */
 const char *client_full_name(const struct lockd_client *client, const char *name,
                              struct client_name *full);
-struct wire_text client_full_text(const struct lockd_client *client, struct wire_text name,
+struct bytes client_full_text(const struct lockd_client *client, struct bytes name,
                                   bool is_prefix, struct client_name *full);
 const struct wire_request *client_full_request(const struct lockd_client *client,
                                                const struct wire_request *request,
@@ -211,7 +211,7 @@ void blocking_done(void *context, const struct lockd_answer *answer);
         result;                                                                                \
     })
 
-struct wire_text client_text(const char *text); /* Takes NULL. */
+struct bytes client_text(const char *text); /* Takes NULL. */
 
 /* A request with these members set, and no conditions. */
 struct wire_request client_request(enum operation method, const char *name);

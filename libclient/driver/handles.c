@@ -145,7 +145,7 @@ static enum lockd_rc read_sync(struct lockd_handle *handle, enum operation metho
     if (rc != LOCKD_OK) {
         return rc;
     }
-    r.if_instance = session != NULL ? lockd_handle_instance(handle) : WIRE_ANY;
+    r.if_instance = session != NULL ? lockd_handle_instance(handle) : LEASE_ANY;
     if (client_answer_from_cache(session, &r, &rc, ret_answer)) {
         return rc;
     }

@@ -12,23 +12,23 @@
 #define LOCAL_ROOT "/ls/local"
 
 /* `is_prefix`: a sequence number will follow, so a slash at the end has a meaning. */
-static struct wire_text complete(struct wire_text name, bool is_prefix, struct client_name *full)
+static struct bytes complete(struct bytes name, bool is_prefix, struct client_name *full)
 {
-    const bool is_root = name.size == 0 || (name.size == 1 && name.data[0] == '/');
-    const char *root = is_root || name.data[0] != '/' ? LOCAL_ROOT "/" : "";
+    const bool is_root = name.size == 0 || (name.size == 1 && name.chars[0] == '/');
+    const char *root = is_root || name.chars[0] != '/' ? LOCAL_ROOT "/" : "";
     const size_t root_size = strlen(root);
     size_t size = root_size + (is_root ? 0 : name.size);
     if (size >= sizeof full->text) {
         return name; /* Too long for any cell. */
     }
     memcpy(full->text, root, root_size);
-    memcpy(full->text + root_size, name.data, size - root_size);
+    memcpy(full->text + root_size, name.chars, size - root_size);
     size -= !is_prefix && full->text[size - 1] == '/' ? 1 : 0;
     full->text[size] = 0;
-    return (struct wire_text){.data = full->text, .size = size};
+    return (struct bytes){.chars = full->text, .size = size};
 }
 
-struct wire_text client_full_text(const struct lockd_client *client, struct wire_text name,
+struct bytes client_full_text(const struct lockd_client *client, struct bytes name,
                                   bool is_prefix, struct client_name *full)
 {
     return client->plain_names && name.data != NULL ? complete(name, is_prefix, full) : name;
@@ -38,7 +38,7 @@ const char *client_full_name(const struct lockd_client *client, const char *name
                              struct client_name *full)
 {
     return client->plain_names && name != NULL
-               ? complete(client_text(name), /* is_prefix= */ false, full).data
+               ? complete(client_text(name), /* is_prefix= */ false, full).chars
                : name;
 }
 

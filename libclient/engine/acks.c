@@ -14,7 +14,7 @@ bool acks_reserve(struct acks *a, size_t outstanding)
         return true;
     }
     const size_t capacity = (outstanding + 1) * 2;
-    struct wire_range *ranges = realloc(a->ranges, capacity * sizeof *ranges);
+    struct lease_range *ranges = realloc(a->ranges, capacity * sizeof *ranges);
     if (ranges == NULL) {
         return false;
     }
@@ -68,7 +68,7 @@ void acks_add(struct acks *a, uint64_t id)
         assert(i == a->count || a->ranges[i].first > id + 1);
         assert(a->count < a->capacity);
         memmove(&a->ranges[i + 1], &a->ranges[i], (a->count - i) * sizeof *a->ranges);
-        a->ranges[i] = (struct wire_range){.first = id, .last = id};
+        a->ranges[i] = (struct lease_range){.first = id, .last = id};
         a->count++;
     }
     if (a->ranges[0].first == a->floor + 1) {
@@ -84,28 +84,28 @@ void acks_fill(struct acks *a, struct wire_request *request)
     }
     request->ack_floor = a->floor;
     request->acks_count = 0;
-    while (a->next < a->count && request->acks_count < WIRE_ACK_RANGES_MAX) {
+    while (a->next < a->count && request->acks_count < LEASE_ACK_RANGES_MAX) {
         request->acks[request->acks_count++] = a->ranges[a->next++];
     }
 }
 
 static void append(struct wire_request *request, uint64_t first, uint64_t last)
 {
-    if (first <= last && request->acks_count < WIRE_ACK_RANGES_MAX) {
-        request->acks[request->acks_count++] = (struct wire_range){.first = first, .last = last};
+    if (first <= last && request->acks_count < LEASE_ACK_RANGES_MAX) {
+        request->acks[request->acks_count++] = (struct lease_range){.first = first, .last = last};
     }
 }
 
-void acks_withhold(struct wire_request *request, struct wire_range withheld)
+void acks_withhold(struct wire_request *request, struct lease_range withheld)
 {
     const uint64_t below = withheld.first - 1, above = withheld.last + 1;
     const size_t count = request->acks_count;
-    struct wire_range ranges[WIRE_ACK_RANGES_MAX];
+    struct lease_range ranges[LEASE_ACK_RANGES_MAX];
     memcpy(ranges, request->acks, count * sizeof *ranges);
     request->acks_count = 0;
     append(request, above, request->ack_floor);
     request->ack_floor = request->ack_floor < below ? request->ack_floor : below;
-    for (const struct wire_range *r = ranges; r < ranges + count; r++) {
+    for (const struct lease_range *r = ranges; r < ranges + count; r++) {
         append(request, r->first, r->last < below ? r->last : below);
         append(request, r->first > above ? r->first : above, r->last);
     }

@@ -17,7 +17,7 @@
 
 struct acks {
     uint64_t floor;
-    struct wire_range *ranges; /* Above the floor, ascending, not adjacent. */
+    struct lease_range *ranges; /* Above the floor, ascending, not adjacent. */
     size_t count;
     size_t capacity;
     size_t next; /* Index of the first range that the next request carries. */
@@ -37,6 +37,6 @@ void acks_fill(struct acks *a, struct wire_request *request);
 
 /* Removes the ids in `withheld` from the acknowledgements that acks_fill() has put into the
  * request.  If the ranges then no longer fit, the highest is left out too. */
-void acks_withhold(struct wire_request *request, struct wire_range withheld);
+void acks_withhold(struct wire_request *request, struct lease_range withheld);
 
 #endif

@@ -8,14 +8,14 @@
 #include "libclient/engine/engine.h"
 
 /* Returns the text without the blanks and line ends around it. */
-struct wire_text address_trim(struct wire_text text);
+struct bytes address_trim(struct bytes text);
 
 /* Whether the address is a local socket, "unix:...". */
-bool address_is_local(struct wire_text text);
+bool address_is_local(struct bytes text);
 
 /* Copies "host[:port]" or "unix:/path" to `ret_address`, and appends the default port if there
  * is none.  Returns what is wrong with the address, or NULL if it is valid.  The reason never
  * quotes `text`, which may contain a password. */
-const char *address_read(struct wire_text text, char ret_address[ENGINE_ADDRESS_MAX]);
+const char *address_read(struct bytes text, char ret_address[ENGINE_ADDRESS_MAX]);
 
 #endif

@@ -53,11 +53,11 @@ void answer_free(struct answer *a)
     }
 }
 
-void answer_detail(struct answer *a, struct wire_text text)
+void answer_detail(struct answer *a, struct bytes text)
 {
     const size_t size = text.size < sizeof a->detail ? text.size : sizeof a->detail - 1;
     if (size > 0) {
-        memcpy(a->detail, text.data, size);
+        memcpy(a->detail, text.chars, size);
     }
     a->detail[size] = 0;
 }
@@ -72,7 +72,7 @@ static size_t claim_bytes(const struct wire_claim *claim)
 static size_t acl_bytes(const struct wire_reply *r)
 {
     size_t size = sizeof(struct lockd_acl);
-    for (size_t i = 0; i < WIRE_RIGHTS; i++) {
+    for (size_t i = 0; i < LEASE_RIGHTS; i++) {
         size += r->acl[i].size + 1;
     }
     return size;
@@ -86,7 +86,7 @@ static size_t quota_bytes(const struct wire_quota *quota)
 }
 
 /* An empty text is not copied. */
-static size_t text_bytes(struct wire_text text)
+static size_t text_bytes(struct bytes text)
 {
     return text.size > 0 ? text.size + 1 : 0;
 }
@@ -123,17 +123,17 @@ static size_t data_bytes(const struct wire_reply *r)
     return size + (r->holder != NULL ? claim_bytes(r->holder) : 0);
 }
 
-static struct lockd_stat stat_of(const struct wire_stat *s)
+static struct lockd_stat stat_of(const struct lease_stat *s)
 {
     return (struct lockd_stat){
-        .kind = s->kind == WIRE_DIRECTORY ? LOCKD_DIRECTORY : LOCKD_FILE,
+        .kind = s->kind == LEASE_DIRECTORY ? LOCKD_DIRECTORY : LOCKD_FILE,
         .instance = s->instance,
-        .generation = s->generation,
+        .generation = s->content_generation,
         .lock_generation = s->lock_generation,
         .acl_generation = s->acl_generation,
         .checksum = s->checksum,
         .revision = s->revision,
-        .modified_ms = s->modified_ms,
+        .modified_ms = s->modified_wall_ms,
         .size = s->size,
         .children = s->children,
         .lock_token = s->lock_token,
@@ -159,7 +159,7 @@ static struct lockd_claim claim_of(char **at, const struct wire_claim *w)
         .held = w->held,
         .delayed = w->delayed,
         .places = (uint16_t)w->places,
-        .mode = w->mode == WIRE_SHARED ? LOCKD_SHARED : LOCKD_EXCLUSIVE,
+        .mode = w->mode == LEASE_SHARED ? LOCKD_SHARED : LOCKD_EXCLUSIVE,
         .session = print_session_id(block_take(at, WIRE_SESSION_ID + 1), w->session),
         .label = block_text(at, w->label),
         .token = w->token,
@@ -194,7 +194,7 @@ static void fill_locks(struct answer *a, char **at, const struct wire_reply *r)
 }
 
 /* An empty text is not in the block. */
-static const char *text_of(char **at, struct wire_text text)
+static const char *text_of(char **at, struct bytes text)
 {
     return text.size > 0 ? block_text(at, text) : "";
 }
@@ -364,7 +364,7 @@ struct answer *answer_fill_health(struct answer *a, const struct health *health)
         health_print_finding(&health->findings[i], line);
         problems[i] = line;
     }
-    const struct wire_text summary = {.data = health->summary, .size = strlen(health->summary)};
+    const struct bytes summary = {.chars = health->summary, .size = strlen(health->summary)};
     *report = (struct lockd_health){
         .verdict = health->verdict == HEALTH_HEALTHY ? LOCKD_HEALTHY
                    : health->verdict == HEALTH_WEAK  ? LOCKD_WEAK

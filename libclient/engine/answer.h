@@ -43,7 +43,7 @@ struct answer *answer_new(lockd_done *done, void *context); /* NULL: out of memo
 void answer_free(struct answer *a);                         /* Takes NULL. */
 
 /* Sets the text that explains the result.  Cuts a long one. */
-void answer_detail(struct answer *a, struct wire_text text);
+void answer_detail(struct answer *a, struct bytes text);
 
 /* Copies the contents of a reply into the answer.  `rc` is the call's result.  May move the
  * block, and returns its new address.  Without memory for the contents, the answer's rc is

@@ -21,11 +21,11 @@ static inline void *block_take(char **at, size_t size)
 }
 
 /* Copies the text, and adds a NUL. */
-static inline const char *block_text(char **at, struct wire_text text)
+static inline const char *block_text(char **at, struct bytes text)
 {
     char *copy = block_take(at, text.size + 1);
     if (text.size > 0) {
-        memcpy(copy, text.data, text.size);
+        memcpy(copy, text.chars, text.size);
     }
     copy[text.size] = 0;
     return copy;

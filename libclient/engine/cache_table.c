@@ -29,15 +29,15 @@ struct cached_name {
 /* ---------------------------------------------------------------------- names */
 
 /* Returns the offset of the part after "/ls/<cell>". */
-static size_t below_cell(struct wire_text name)
+static size_t below_cell(struct bytes name)
 {
     static const char prefix[] = "/ls/";
     const size_t prefix_size = sizeof prefix - 1;
-    if (name.size < prefix_size || memcmp(name.data, prefix, prefix_size) != 0) {
+    if (name.size < prefix_size || memcmp(name.chars, prefix, prefix_size) != 0) {
         return name.size;
     }
-    const char *slash = memchr(name.data + prefix_size, '/', name.size - prefix_size);
-    return slash == NULL ? name.size : (size_t)(slash - name.data);
+    const char *slash = memchr(name.chars + prefix_size, '/', name.size - prefix_size);
+    return slash == NULL ? name.size : (size_t)(slash - name.chars);
 }
 
 /* Hashes eight bytes at a time.  Names come from the program itself, so collisions could
@@ -58,9 +58,9 @@ static uint64_t hash_of(const char *data, size_t size)
     return hash;
 }
 
-static uint64_t hash_below(struct wire_text name, size_t below)
+static uint64_t hash_below(struct bytes name, size_t below)
 {
-    return hash_of(name.data + below, name.size - below);
+    return hash_of(name.chars + below, name.size - below);
 }
 
 static struct cached_name *name_of(struct hash_link *link)
@@ -68,21 +68,21 @@ static struct cached_name *name_of(struct hash_link *link)
     return link == NULL ? NULL : HASH_ELEMENT(link, struct cached_name, by_name);
 }
 
-static bool same_name(const struct cached_name *n, uint64_t hash, struct wire_text name)
+static bool same_name(const struct cached_name *n, uint64_t hash, struct bytes name)
 {
     return n->hash == hash && n->size == name.size &&
-           memcmp(n->name, name.data, name.size) == 0;
+           memcmp(n->name, name.chars, name.size) == 0;
 }
 
-static bool same_node(const struct cached_name *n, uint64_t hash, struct wire_text name,
+static bool same_node(const struct cached_name *n, uint64_t hash, struct bytes name,
                       size_t below)
 {
     const size_t size = name.size - below;
     return n->hash == hash && n->size - n->below == size &&
-           memcmp(n->name + n->below, name.data + below, size) == 0;
+           memcmp(n->name + n->below, name.chars + below, size) == 0;
 }
 
-static struct cached_name *find_name(const struct cache_table *table, struct wire_text name)
+static struct cached_name *find_name(const struct cache_table *table, struct bytes name)
 {
     const uint64_t hash = hash_below(name, below_cell(name));
     struct cached_name *n = name_of(hash_table_bucket(&table->names, hash));
@@ -101,7 +101,7 @@ static uint64_t hash_of_link(const void *context, const struct hash_link *link)
 }
 
 /* NULL: out of memory. */
-static struct cached_name *add_name(struct cache_table *table, struct wire_text name)
+static struct cached_name *add_name(struct cache_table *table, struct bytes name)
 {
     if (!hash_table_reserve(&table->names, BUCKETS_FIRST, hash_of_link, HASH_MALLOC)) {
         return NULL;
@@ -110,7 +110,7 @@ static struct cached_name *add_name(struct cache_table *table, struct wire_text 
     if (n == NULL) {
         return NULL;
     }
-    memcpy(n->name, name.data, name.size);
+    memcpy(n->name, name.chars, name.size);
     n->size = name.size;
     n->below = below_cell(name);
     n->hash = hash_below(name, n->below);
@@ -147,7 +147,7 @@ void cache_table_end(struct cache_table *table)
     *table = (struct cache_table){.bytes = 0};
 }
 
-void cache_table_drop(struct cache_table *table, struct wire_text name)
+void cache_table_drop(struct cache_table *table, struct bytes name)
 {
     const size_t below = below_cell(name);
     const uint64_t hash = hash_below(name, below);
@@ -170,7 +170,7 @@ static void set_bytes(struct cache_table *table, struct cached_name *n)
     n->bytes = bytes;
 }
 
-void cache_table_put(struct cache_table *table, struct wire_text name, bool is_get,
+void cache_table_put(struct cache_table *table, struct bytes name, bool is_get,
                      struct answer *answer)
 {
     struct cached_name *n = answer == NULL ? NULL : find_name(table, name);
@@ -192,7 +192,7 @@ void cache_table_put(struct cache_table *table, struct wire_text name, bool is_g
     }
 }
 
-struct answer **cache_table_lookup(struct cache_table *table, struct wire_text name,
+struct answer **cache_table_lookup(struct cache_table *table, struct bytes name,
                                    bool is_get, uint64_t if_instance)
 {
     struct cached_name *n = find_name(table, name);
@@ -201,7 +201,7 @@ struct answer **cache_table_lookup(struct cache_table *table, struct wire_text n
     }
     const struct answer *either = n->get != NULL ? n->get : n->stat;
     const bool is_absent = either->public.rc == LOCKD_E_NO_NODE;
-    if (if_instance != WIRE_ANY && (is_absent || either->public.stat.instance != if_instance)) {
+    if (if_instance != LEASE_ANY && (is_absent || either->public.stat.instance != if_instance)) {
         return NULL; /* The cell decides which error this is. */
     }
     if (is_absent) {

@@ -33,16 +33,16 @@ void cache_table_clear(struct cache_table *table);
 void cache_table_end(struct cache_table *table); /* Also frees the table's memory. */
 
 /* Drops the cached answers for the node `name`, whatever cell name they were cached under. */
-void cache_table_drop(struct cache_table *table, struct wire_text name);
+void cache_table_drop(struct cache_table *table, struct bytes name);
 
 /* Stores the answer to a get or a stat of `name`, and drops the previous ones.  Takes
  * ownership of `answer`, which may be NULL.  Without memory nothing is stored. */
-void cache_table_put(struct cache_table *table, struct wire_text name, bool is_get,
+void cache_table_put(struct cache_table *table, struct bytes name, bool is_get,
                      struct answer *answer);
 
-/* Finds the answer to a get or a stat of `name`.  Unless `if_instance` is WIRE_ANY, the
+/* Finds the answer to a get or a stat of `name`.  Unless `if_instance` is LEASE_ANY, the
  * answer must be about that instance.  NULL: not cached. */
-struct answer **cache_table_lookup(struct cache_table *table, struct wire_text name,
+struct answer **cache_table_lookup(struct cache_table *table, struct bytes name,
                                    bool is_get, uint64_t if_instance);
 
 void cache_table_check(const struct cache_table *table);

@@ -480,7 +480,7 @@ static void add_session(struct call *c)
     struct wire_request *r = &c->request;
     r->has_session = true;
     r->session = s->id;
-    r->secret = (struct wire_text){.data = s->secret, .size = sizeof s->secret};
+    r->secret = (struct bytes){.chars = s->secret, .size = sizeof s->secret};
     if (is_numbered(c)) {
         if (r->request == 0) {
             r->request = ++s->last_request;
@@ -517,7 +517,7 @@ void call_send(struct call *c, uint64_t now_ms)
     char id[24];
     char *id_end = id + sizeof id;
     const char *id_at = digits(id_end, c->wire_id);
-    c->request.id = (struct wire_text){.data = id_at, .size = (size_t)(id_end - id_at)};
+    c->request.id = (struct bytes){.chars = id_at, .size = (size_t)(id_end - id_at)};
     if (c->session != NULL && c->request.method != OP_SESSION_OPEN) {
         add_session(c);
     }
@@ -531,7 +531,7 @@ void call_send(struct call *c, uint64_t now_ms)
     wire_print_request(&l->out, &c->request);
     const bool counts = !c->waits && operation_is(c->request.method, OP_IS_COMMAND);
     c->command_bytes = counts ? l->out.size - line_begin : 0;
-    c->request.id = (struct wire_text){.data = NULL};
+    c->request.id = (struct bytes){.chars = NULL};
     c->line_end = l->out_before + l->out.size;
     c->sent_ms = now_ms;
     c->state = CALL_SENT;

@@ -170,9 +170,9 @@ static inline struct wire_request request_for(enum operation method, const char 
 {
     return (struct wire_request){
         .method = method,
-        .name = {.data = name, .size = name == NULL ? 0 : strlen(name)},
-        .if_generation = WIRE_ANY,
-        .if_instance = WIRE_ANY,
+        .name = {.chars = name, .size = name == NULL ? 0 : strlen(name)},
+        .if_generation = LEASE_ANY,
+        .if_instance = LEASE_ANY,
     };
 }
 
@@ -281,7 +281,7 @@ enum lockd_rc error_rc(enum wire_error error);
 /* Whether the error is the result of an ordinary call, whatever became of earlier attempts. */
 bool error_is_outcome(enum wire_error error);
 /* Gives the program the cell's reason for refusing the last attempt. */
-void call_explain_refusal(struct call *c, struct wire_text message);
+void call_explain_refusal(struct call *c, struct bytes message);
 /* Whether the replica refused the request because it isn't the master. */
 bool error_is_not_master(enum wire_error error);
 /* Whether the reply shows an older state than an earlier one.  The read must then be repeated,

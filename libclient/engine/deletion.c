@@ -62,7 +62,7 @@ static bool has_path(const struct hash_link *link, const void *path)
 
 /* Returns the session's entry for a name, and creates it if necessary.  Returns NULL if out of
  * memory. */
-static struct lock_name *name_for(struct lockd_session *s, struct wire_text text)
+static struct lock_name *name_for(struct lockd_session *s, struct bytes text)
 {
     const struct bytes path = route_path_of(text);
     const uint64_t hash = group_hash(path);
@@ -103,7 +103,7 @@ static bool is_wanted(const struct lockd_lock *lock)
 
 bool deletions_add_lock(struct lockd_lock *lock)
 {
-    const struct wire_text text = {.data = lock->name, .size = strlen(lock->name)};
+    const struct bytes text = {.chars = lock->name, .size = strlen(lock->name)};
     struct lock_name *name = name_for(lock->session, text);
     if (name == NULL) {
         return false;
@@ -176,8 +176,8 @@ static bool may_end(const struct call *c, const struct wire_request *op,
     const struct lock_name *name = lock->lock_name;
     const uint64_t owner = op->handle != 0 ? op->handle : c->engine->entry_engine->caller;
     const bool is_named =
-        lock->mode != WIRE_SHARED && op->guard.token == lock->token &&
-        bytes_equal(route_path_of(op->guard.name), bytes_of(name->path, name->size));
+        lock->mode != LEASE_SHARED && op->guard.token == lock->token &&
+        bytes_equal(route_path_of(op->guard.path), bytes_of(name->path, name->size));
     return is_named || (lock->owner == owner && !lock->owner_unclear);
 }
 
@@ -195,7 +195,7 @@ static bool endangers_others(const struct call *c, const struct wire_request *op
             if (!may_end(c, op, lock)) {
                 return true;
             }
-            blocks_acquires |= lock->mode == WIRE_EXCLUSIVE && !lock->delete_pending;
+            blocks_acquires |= lock->mode == LEASE_EXCLUSIVE && !lock->delete_pending;
         }
     }
     return has_acquires && !blocks_acquires;
@@ -288,7 +288,7 @@ static bool is_refused_for_lock(struct call *c, const struct wire_reply *reply)
     uint32_t count;
     const struct wire_request *operations = operations_of(c, &count);
     const bool is_else =
-        bytes_equal(bytes_of(reply->refused_part.data, reply->refused_part.size),
+        bytes_equal(reply->refused_part,
                     bytes_of("else", strlen("else")));
     const uint64_t index = reply->refused_place + (is_else ? c->request.then_count : 0);
     return reply->error == WIRE_STALE_HANDLE && index < count &&
@@ -305,7 +305,7 @@ bool deletion_answered(struct call *c, uint64_t now_ms, const struct wire_reply 
     }
     struct wire_reply locked = *reply;
     locked.error = WIRE_LOCKED;
-    locked.message = (struct wire_text){.data = why, .size = sizeof why - 1};
+    locked.message = (struct bytes){.chars = why, .size = sizeof why - 1};
     call_fail(c, now_ms, LOCKD_E_LOCKED, &locked);
     return true;
 }

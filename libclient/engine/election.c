@@ -43,10 +43,10 @@ enum lockd_rc engine_campaign(struct lockd_session *session, uint64_t now_ms, co
     o.create = true;
     const struct acquire_arguments arguments = {
         .name = name,
-        .if_instance = WIRE_ANY,
+        .if_instance = LEASE_ANY,
         .options = &o,
         .is_campaign = true,
-        .value = {.data = size == 0 ? "" : value, .size = size},
+        .value = {.chars = size == 0 ? "" : value, .size = size},
     };
     return lock_acquire(session, now_ms, &arguments, timeout_ms, done, context, ret_lock);
 }
@@ -121,7 +121,7 @@ enum lockd_rc engine_proclaim(struct lockd_lock *lock, uint64_t now_ms, const vo
     }
     struct wire_request request = request_for(OP_NODE_PUT, lock->name);
     request.has_content = true;
-    request.content = (struct wire_text){.data = size == 0 ? "" : value, .size = size};
+    request.content = (struct bytes){.chars = size == 0 ? "" : value, .size = size};
     /* Not sent.  They identify the lock for election_proclaim_too_late(). */
     request.handle = lock->handle;
     request.token = lock->token;

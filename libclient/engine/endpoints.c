@@ -57,13 +57,13 @@ static uint32_t add(struct endpoints *all, const char address[ENGINE_ADDRESS_MAX
 }
 
 /* Cuts the next endpoint off a list.  False: there is none left. */
-static bool next_given(const char **at, struct wire_text *ret_text)
+static bool next_given(const char **at, struct bytes *ret_text)
 {
     if (**at == 0) {
         return false;
     }
     const size_t size = strcspn(*at, ",");
-    *ret_text = address_trim((struct wire_text){.data = *at, .size = size});
+    *ret_text = address_trim((struct bytes){.chars = *at, .size = size});
     *at += size + ((*at)[size] == ',');
     return true;
 }
@@ -73,7 +73,7 @@ bool endpoints_init(struct endpoints *all, const char *endpoints, bool only_give
 {
     char address[ENGINE_ADDRESS_MAX] = "";
     *all = (struct endpoints){.only_given = only_given, .random_state = seed};
-    for (struct wire_text text; next_given(&endpoints, &text);) {
+    for (struct bytes text; next_given(&endpoints, &text);) {
         if (text.size > 0 && (address_read(text, address) != NULL ||
                               (find(all, address) == NOT_FOUND &&
                                add(all, address, /* given= */ true) == NOT_FOUND))) {
@@ -94,7 +94,7 @@ const char *endpoints_check(const char *endpoints, uint32_t *ret_number)
     struct endpoints all;
     const char *at = endpoints, *fault = NULL;
     *ret_number = 0;
-    for (struct wire_text text; fault == NULL && next_given(&at, &text);) {
+    for (struct bytes text; fault == NULL && next_given(&at, &text);) {
         ++*ret_number;
         fault = text.size > 0 ? address_read(text, address) : NULL;
     }
@@ -110,7 +110,7 @@ const char *endpoints_check(const char *endpoints, uint32_t *ret_number)
 
 /* Finds the endpoint for an address that the current replica has returned, and adds it if
  * it is new.  NOT_FOUND: not usable from here, not to be learned, or the table is full. */
-static uint32_t learn(struct endpoints *all, struct wire_text text)
+static uint32_t learn(struct endpoints *all, struct bytes text)
 {
     char address[ENGINE_ADDRESS_MAX] = "";
     const char *current = endpoints_address(all);
@@ -162,7 +162,7 @@ void endpoints_offer(struct endpoints *all, const char *endpoints)
         all->endpoints[i].offered = false;
     }
     forget_unlisted(all);
-    for (struct wire_text text; next_given(&endpoints, &text);) {
+    for (struct bytes text; next_given(&endpoints, &text);) {
         const uint32_t i = learn(all, text);
         if (i != NOT_FOUND) {
             all->endpoints[i].offered = true;
@@ -172,7 +172,7 @@ void endpoints_offer(struct endpoints *all, const char *endpoints)
 
 bool endpoints_name_local(const char *endpoints)
 {
-    for (struct wire_text text; next_given(&endpoints, &text);) {
+    for (struct bytes text; next_given(&endpoints, &text);) {
         if (address_is_local(text)) {
             return true;
         }
@@ -216,7 +216,7 @@ const char *endpoints_address(const struct endpoints *all)
 bool endpoints_is_local(const struct endpoints *all)
 {
     const char *address = endpoints_address(all);
-    return address_is_local((struct wire_text){.data = address, .size = strlen(address)});
+    return address_is_local((struct bytes){.chars = address, .size = strlen(address)});
 }
 
 /* ------------------------------------------------------------------- pauses */
@@ -420,7 +420,7 @@ static uint64_t ignore_hints_ms(const struct endpoint *e)
     return (uint64_t)IGNORE_HINTS_MS << doublings;
 }
 
-bool endpoints_hint(struct endpoints *all, uint64_t now_ms, struct wire_text address)
+bool endpoints_hint(struct endpoints *all, uint64_t now_ms, struct bytes address)
 {
     const uint32_t i = learn(all, address);
     if (i == NOT_FOUND || i == all->current) {
@@ -469,14 +469,14 @@ bool endpoints_note_reached(struct endpoints *all, uint64_t replica)
     return differs;
 }
 
-bool endpoints_is_current(const struct endpoints *all, struct wire_text text)
+bool endpoints_is_current(const struct endpoints *all, struct bytes text)
 {
     char address[ENGINE_ADDRESS_MAX] = "";
     return text.size > 0 && address_read(text, address) == NULL &&
            find(all, address) == all->current;
 }
 
-const struct endpoint *endpoints_find_other(struct endpoints *all, struct wire_text address)
+const struct endpoint *endpoints_find_other(struct endpoints *all, struct bytes address)
 {
     const uint32_t i = learn(all, address);
     return i == NOT_FOUND || i == all->current ? NULL : &all->endpoints[i];
@@ -506,7 +506,7 @@ static uint32_t trial_rank(const struct endpoint *e, bool is_advertised, uint64_
     return master != 0 && e->member == 0 && (e->given || e->offered) ? 3 : 0;
 }
 
-static uint32_t find_trial(struct endpoints *all, struct wire_text address, uint64_t master)
+static uint32_t find_trial(struct endpoints *all, struct bytes address, uint64_t master)
 {
     const uint32_t advertised = learn(all, address);
     uint32_t best = NOT_FOUND, best_rank = UINT32_MAX;
@@ -520,12 +520,12 @@ static uint32_t find_trial(struct endpoints *all, struct wire_text address, uint
     return best;
 }
 
-bool endpoints_can_try(struct endpoints *all, struct wire_text address, uint64_t master)
+bool endpoints_can_try(struct endpoints *all, struct bytes address, uint64_t master)
 {
     return find_trial(all, address, master) != NOT_FOUND;
 }
 
-bool endpoints_try(struct endpoints *all, uint64_t now_ms, struct wire_text address,
+bool endpoints_try(struct endpoints *all, uint64_t now_ms, struct bytes address,
                    uint64_t master)
 {
     const uint32_t best = find_trial(all, address, master);

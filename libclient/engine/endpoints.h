@@ -122,7 +122,7 @@ uint64_t endpoints_next(struct endpoints *all, uint64_t now_ms, bool failed);
 
 /* The current endpoint has named `address` as the master.  True: `address` is worth trying, and
  * is now the current endpoint. */
-bool endpoints_hint(struct endpoints *all, uint64_t now_ms, struct wire_text address);
+bool endpoints_hint(struct endpoints *all, uint64_t now_ms, struct bytes address);
 
 /* Whether the current endpoint comes from the program or a map, or has ever answered.  Any other is
  * only advertised, and may be unreachable from here. */
@@ -135,19 +135,19 @@ uint32_t endpoints_given_count(const struct endpoints *all);
 /* Records which replica answers at the current endpoint.  True: a different one did before. */
 bool endpoints_note_reached(struct endpoints *all, uint64_t replica);
 
-bool endpoints_is_current(const struct endpoints *all, struct wire_text address);
+bool endpoints_is_current(const struct endpoints *all, struct bytes address);
 /* The endpoint for a hint.  NULL: it isn't usable from here, or is the current one. */
-const struct endpoint *endpoints_find_other(struct endpoints *all, struct wire_text address);
+const struct endpoint *endpoints_find_other(struct endpoints *all, struct bytes address);
 /* Another endpoint at which `replica` has answered, and which has failed since; NULL: none. */
 const struct endpoint *endpoints_find_lost(const struct endpoints *all, uint64_t replica);
 
 /* Begins a trial (forwarding.h): makes an endpoint current at which the replica `master` may be,
  * which advertises `address`.  Either may be unknown.  False: all such endpoints have had a trial
  * since endpoints_forget_trials(). */
-bool endpoints_try(struct endpoints *all, uint64_t now_ms, struct wire_text address,
+bool endpoints_try(struct endpoints *all, uint64_t now_ms, struct bytes address,
                    uint64_t master);
 /* Whether endpoints_try() would return true. */
-bool endpoints_can_try(struct endpoints *all, struct wire_text address, uint64_t master);
+bool endpoints_can_try(struct endpoints *all, struct bytes address, uint64_t master);
 /* The trial has failed.  The endpoint from which it began is the current one again. */
 void endpoints_end_trial(struct endpoints *all, uint64_t now_ms);
 void endpoints_forget_trials(struct endpoints *all);

@@ -45,13 +45,13 @@ static void init(struct engine *e, const struct engine_config *config)
 static char *copy_label(const char *label)
 {
     size_t size = label == NULL ? 0 : strlen(label);
-    if (size > WIRE_LABEL_MAX) {
-        size = WIRE_LABEL_MAX;
+    if (size > LEASE_LABEL_MAX) {
+        size = LEASE_LABEL_MAX;
         while (size > 0 && ((unsigned char)label[size] & 0xc0) == 0x80) {
             size--;
         }
     }
-    if (!wire_is_text((struct wire_text){.data = label, .size = size})) {
+    if (!wire_is_text((struct bytes){.chars = label, .size = size})) {
         size = 0;
     }
     char *copy = malloc(size + 1);
@@ -212,7 +212,7 @@ const struct engine_request *engine_request(struct engine *e)
     };
     if (link_connected(l) && link_unsent(l) > 0) {
         e->request.output =
-            (struct wire_text){.data = l->out.data + l->out_sent, .size = link_unsent(l)};
+            (struct bytes){.chars = l->out.data + l->out_sent, .size = link_unsent(l)};
     }
     return &e->request;
 }
@@ -479,7 +479,7 @@ void engine_note_refusal(struct engine *e, const struct wire_reply *reply)
     /* A watch of the root becomes invalid when its cell enters a group. */
     const bool invalid_watch = reply->error == WIRE_BAD_NAME && reply->method == OP_WATCH_ADD;
     if ((reply->error == WIRE_DENIED || invalid_watch) && size > 0) {
-        memcpy(why, reply->message.data, size);
+        memcpy(why, reply->message.chars, size);
         why[size] = 0;
         engine_set_trouble(e, why);
     }

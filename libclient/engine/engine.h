@@ -105,7 +105,7 @@ enum engine_use {
 
 struct engine_config {
     const char *endpoints; /* "host[:port],unix:/path,..."; copied. */
-    const char *label;     /* For the sessions; copied, cut to WIRE_LABEL_MAX bytes. */
+    const char *label;     /* For the sessions; copied, cut to LEASE_LABEL_MAX bytes. */
     uint32_t drift_ppm;    /* Assumed clock drift; below 500,000. */
     uint32_t connect_ms;   /* Timeout of a connection attempt; at least 1. */
     bool only_given;       /* Learn no other endpoints from the cell. */
@@ -146,7 +146,7 @@ void *engine_owner(const struct engine *e);
 struct engine_request {
     uint64_t link;           /* The requested connection; 0: none. */
     const char *address;     /* "host:port", with an IPv6 host in brackets, or "unix:/path". */
-    struct wire_text output; /* To send once connected. */
+    struct bytes output; /* To send once connected. */
     uint64_t wake_at_ms;     /* Latest time for engine_tick(); ENGINE_NEVER: none. */
     bool events;             /* engine_event() has an event. */
 };

@@ -30,19 +30,19 @@ static uint64_t doubled(uint64_t ms, uint32_t times, uint32_t times_max)
 }
 
 /* Cuts the text if it is too long. */
-static void copy_text(char *ret_text, size_t capacity, struct wire_text text)
+static void copy_text(char *ret_text, size_t capacity, struct bytes text)
 {
     const size_t size = text.size < capacity ? text.size : capacity - 1;
     if (size > 0) {
-        memcpy(ret_text, text.data, size);
+        memcpy(ret_text, text.chars, size);
     }
     ret_text[size] = 0;
 }
 
-static bool is_text(struct wire_text text, const char *string)
+static bool is_text(struct bytes text, const char *string)
 {
     return text.size == strlen(string) &&
-           (text.size == 0 || memcmp(text.data, string, text.size) == 0);
+           (text.size == 0 || memcmp(text.chars, string, text.size) == 0);
 }
 
 /* Whether the client depends on direct connections, or has reason to trust them. */
@@ -150,7 +150,7 @@ void forwarding_timed_out(struct engine *e)
 }
 
 /* Makes an endpoint current at which the master may be.  False: none is left. */
-static bool begin_trial(struct engine *e, uint64_t now_ms, struct wire_text address,
+static bool begin_trial(struct engine *e, uint64_t now_ms, struct bytes address,
                         uint64_t master)
 {
     struct forwarding *f = &e->link.forwarding;
@@ -159,9 +159,9 @@ static bool begin_trial(struct engine *e, uint64_t now_ms, struct wire_text addr
     return f->is_trial;
 }
 
-static struct wire_text master_address(const struct forwarding *f)
+static struct bytes master_address(const struct forwarding *f)
 {
-    return (struct wire_text){.data = f->master_address, .size = strlen(f->master_address)};
+    return (struct bytes){.chars = f->master_address, .size = strlen(f->master_address)};
 }
 
 static bool try_named_master(struct engine *e, uint64_t now_ms)
@@ -283,7 +283,7 @@ enum forwarding_step forwarding_at_follower(struct engine *e, uint64_t now_ms,
 }
 
 enum forwarding_step forwarding_at_deposed(struct engine *e, uint64_t now_ms,
-                                           struct wire_text master)
+                                           struct bytes master)
 {
     struct forwarding *f = &e->link.forwarding;
     if (f->request == FORWARDING_GRANTED) {

@@ -96,7 +96,7 @@ enum forwarding_step forwarding_at_follower(struct engine *e, uint64_t now_ms,
                                             const struct wire_status *status);
 /* What to do when the master has refused a call.  `master` is its hint.  Never ASK. */
 enum forwarding_step forwarding_at_deposed(struct engine *e, uint64_t now_ms,
-                                           struct wire_text master);
+                                           struct bytes master);
 
 void forwarding_ask(struct engine *e, uint64_t now_ms);
 

@@ -110,15 +110,15 @@ static struct wire_request open_request(const struct lockd_handle *h,
                                         const struct lockd_open_options *o)
 {
     struct wire_request r = request_of(h, OP_NODE_OPEN);
-    r.kind = o->create == LOCKD_FILE        ? WIRE_FILE
-             : o->create == LOCKD_DIRECTORY ? WIRE_DIRECTORY
-                                            : WIRE_KIND_NONE;
+    r.kind = o->create == LOCKD_FILE        ? LEASE_FILE
+             : o->create == LOCKD_DIRECTORY ? LEASE_DIRECTORY
+                                            : LEASE_KIND_NONE;
     r.ephemeral = o->ephemeral;
     r.replace = o->replace;
     r.parents = o->parents;
-    r.if_instance = o->exclusive ? 0 : WIRE_ANY;
+    r.if_instance = o->exclusive ? 0 : LEASE_ANY;
     r.has_content = o->content_size > 0;
-    r.content = (struct wire_text){.data = o->content, .size = o->content_size};
+    r.content = (struct bytes){.chars = o->content, .size = o->content_size};
     return r;
 }
 
@@ -379,7 +379,7 @@ enum lockd_rc engine_handle_call(struct lockd_handle *handle, uint64_t now_ms,
         return rc;
     }
     struct wire_request request = *arguments;
-    request.name = (struct wire_text){.data = handle->name, .size = strlen(handle->name)};
+    request.name = (struct bytes){.chars = handle->name, .size = strlen(handle->name)};
     request.if_instance = handle->instance;
     const bool is_write = operation_is(arguments->method, OP_IS_COMMAND);
     return engine_call(handle->session->engine, now_ms,

@@ -79,12 +79,12 @@ static bool parse_id(const char *at, const char *end, uint64_t *ret_id)
 
 /* -------------------------------------------------------------------- lines */
 
-static void on_notification(struct engine *e, uint64_t now_ms, struct wire_text line)
+static void on_notification(struct engine *e, uint64_t now_ms, struct bytes line)
 {
     struct wire_notification n;
     char detail[WIRE_DETAIL_MAX];
     if (!wire_parse_notification(&e->memory, line, &n, detail)) {
-        const bool foreign = e->link.epoch == 0 && line.size > 0 && line.data[0] != '{';
+        const bool foreign = e->link.epoch == 0 && line.size > 0 && line.chars[0] != '{';
         link_leave(e, now_ms,
                    foreign ? "it doesn't speak lockd's protocol for clients; check the port"
                            : detail);
@@ -102,7 +102,7 @@ static void on_notification(struct engine *e, uint64_t now_ms, struct wire_text 
 }
 
 /* An error without the id of a request concerns the whole connection. */
-static void on_refusal(struct engine *e, uint64_t now_ms, struct wire_text line)
+static void on_refusal(struct engine *e, uint64_t now_ms, struct bytes line)
 {
     struct wire_reply reply;
     char why[WIRE_DETAIL_MAX];
@@ -110,7 +110,7 @@ static void on_refusal(struct engine *e, uint64_t now_ms, struct wire_text line)
         reply.error == WIRE_OK || reply.message.size == 0 || reply.message.size >= sizeof why) {
         link_leave(e, now_ms, "it did not understand a request");
     } else {
-        memcpy(why, reply.message.data, reply.message.size);
+        memcpy(why, reply.message.chars, reply.message.size);
         why[reply.message.size] = 0;
         if (reply.error == WIRE_DENIED) {
             link_on_refused(e, now_ms, why);
@@ -124,7 +124,7 @@ static void on_refusal(struct engine *e, uint64_t now_ms, struct wire_text line)
 
 static void on_line(struct engine *e, uint64_t now_ms, const char *line, const char *end)
 {
-    const struct wire_text text = {.data = line, .size = (size_t)(end - line)};
+    const struct bytes text = {.chars = line, .size = (size_t)(end - line)};
     const char *at = find_id(line, end);
     uint64_t id = 0;
     if (at == NULL) {

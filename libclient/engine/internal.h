@@ -142,7 +142,7 @@ struct lockd_lock {
     uint64_t handle;
     uint64_t token;
     struct location location;
-    enum wire_mode mode;
+    enum lease_mode mode;
     char *sequencer; /* In the same block, after the name. */
     size_t sequencer_size;
     char name[];
@@ -150,10 +150,10 @@ struct lockd_lock {
 
 struct acquire_arguments {
     const char *name;
-    uint64_t if_instance; /* WIRE_ANY: any instance. */
+    uint64_t if_instance; /* LEASE_ANY: any instance. */
     const struct lockd_lock_options *options;
     bool is_campaign;
-    struct wire_text value; /* For a campaign. */
+    struct bytes value; /* For a campaign. */
 };
 
 enum handle_state {
@@ -317,9 +317,9 @@ static inline bool engine_is_raw(const struct engine *e)
 }
 extern const struct call_kind call_raw;
 void raw_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply,
-                  struct wire_text line);
+                  struct bytes line);
 /* Passes a notification to the program.  An empty line: the connection has ended. */
-void raw_notify(struct engine *e, struct wire_text line);
+void raw_notify(struct engine *e, struct bytes line);
 
 /* session.c */
 /* A session in no list and without calls.  NULL: out of memory. */

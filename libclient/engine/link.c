@@ -164,7 +164,7 @@ static void drop_connection(struct engine *e, uint64_t now_ms)
     call_detach(e->link.probe);
     call_detach(e->link.identify);
     call_detach(e->link.forwarding.call);
-    raw_notify(e, (struct wire_text){.data = NULL});
+    raw_notify(e, (struct bytes){.chars = NULL});
     e->link.state = LINK_PAUSING;
     caches_unlinked(e);
     call_queues_lost(e, now_ms);
@@ -324,7 +324,7 @@ void link_on_connected(struct engine *e, uint64_t now_ms)
         l->is_accepted = true;
         if (l->credential[0] != 0) {
             l->identify->request.credential =
-                (struct wire_text){.data = l->credential, .size = strlen(l->credential)};
+                (struct bytes){.chars = l->credential, .size = strlen(l->credential)};
             call_send(l->identify, now_ms);
         }
         if (e->config.use == ENGINE_RAW_REPLICA) {
@@ -351,26 +351,26 @@ static void choose_spare(struct engine *e)
 static bool is_stale(struct link *l, uint64_t now_ms, const struct wire_status *status)
 {
     if (status->epoch >= l->epoch || status->cell_id.size != sizeof l->cell_id ||
-        memcmp(status->cell_id.data, l->cell_id, sizeof l->cell_id) != 0) {
+        memcmp(status->cell_id.chars, l->cell_id, sizeof l->cell_id) != 0) {
         return false;
     }
     l->stale_until_ms = l->stale_until_ms != 0 ? l->stale_until_ms : now_ms + STALE_MS;
     return now_ms < l->stale_until_ms;
 }
 
-static bool is_new_cell_id(const struct link *l, struct wire_text id)
+static bool is_new_cell_id(const struct link *l, struct bytes id)
 {
     return id.size == sizeof l->cell_id && l->cell_id[0] != 0 &&
-           memcmp(id.data, l->cell_id, id.size) != 0;
+           memcmp(id.chars, l->cell_id, id.size) != 0;
 }
 
-static void note_cell_id(struct engine *e, struct wire_text id)
+static void note_cell_id(struct engine *e, struct bytes id)
 {
     if (is_new_cell_id(&e->link, id)) {
         engine_cell_replaced(e);
     }
     if (id.size == sizeof e->link.cell_id) {
-        memcpy(e->link.cell_id, id.data, id.size);
+        memcpy(e->link.cell_id, id.chars, id.size);
     }
 }
 
@@ -427,13 +427,13 @@ static void go_to_current(struct engine *e, uint64_t now_ms)
 }
 
 /* Sets the trouble text, with the master's address if the replica has returned one. */
-static void set_not_serving(struct engine *e, struct wire_text master)
+static void set_not_serving(struct engine *e, struct bytes master)
 {
     char address[ENGINE_ADDRESS_MAX] = "";
     char why[ENGINE_ERROR_TEXT_MAX];
     const bool is_known = master.size > 0 && master.size < sizeof address;
     if (is_known) {
-        memcpy(address, master.data, master.size);
+        memcpy(address, master.chars, master.size);
     }
     JOIN(why, "it is not a serving master", is_known ? "; that is " : "", address);
     engine_set_trouble(e, why);
@@ -474,9 +474,9 @@ static bool is_dead_end(struct engine *e, uint64_t now_ms, const struct wire_sta
 static void stop_at_dead_end(struct engine *e, uint64_t now_ms, const struct wire_status *status)
 {
     char id[24] = "", address[ENGINE_ADDRESS_MAX] = "", why[ENGINE_ERROR_TEXT_MAX];
-    const struct wire_text master = status->master_address;
+    const struct bytes master = status->master_address;
     if (master.size > 0 && master.size < sizeof address) {
-        memcpy(address, master.data, master.size);
+        memcpy(address, master.chars, master.size);
     }
     JOIN(why, "it is not a serving master; that is replica ",
          digits(id + sizeof id - 1, status->master), address[0] != 0 ? " at " : "", address,
@@ -547,14 +547,14 @@ static void not_serving(struct engine *e, uint64_t now_ms, const struct wire_sta
  * the cell that it found first.  The other cell would report its sessions as expired while
  * they still hold locks here.  Cells are compared by name, since a cell that was recovered
  * after a loss has a new id. */
-static bool is_our_cell(struct engine *e, struct wire_text name)
+static bool is_our_cell(struct engine *e, struct bytes name)
 {
     if (e->cell[0] == 0 && name.size < sizeof e->cell) {
-        memcpy(e->cell, name.data, name.size);
+        memcpy(e->cell, name.chars, name.size);
         e->cell[name.size] = 0;
     }
     return name.size == 0 ||
-           (name.size == strlen(e->cell) && memcmp(e->cell, name.data, name.size) == 0);
+           (name.size == strlen(e->cell) && memcmp(e->cell, name.chars, name.size) == 0);
 }
 
 /* A replica that has yet to join its cell has no id, and answers nothing. */
@@ -562,7 +562,7 @@ static bool is_stranger(const struct engine *e, const struct wire_status *status
 {
     uint64_t id;
     return e->config.only_cell_id != 0 &&
-           group_parse_number(bytes_of(status->cell_id.data, status->cell_id.size), 16, &id) &&
+           group_parse_number(status->cell_id, 16, &id) &&
            id != 0 && id != e->config.only_cell_id;
 }
 
@@ -671,7 +671,7 @@ void link_dismissed(struct engine *e, uint64_t now_ms)
     }
 }
 
-void link_refused(struct engine *e, uint64_t now_ms, struct wire_text master)
+void link_refused(struct engine *e, uint64_t now_ms, struct bytes master)
 {
     if (e->link.state == LINK_REPLICA) {
         link_leave(e, now_ms, "it does not answer reads");

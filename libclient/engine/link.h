@@ -95,7 +95,7 @@ void link_on_refused(struct engine *e, uint64_t now_ms, const char *why);
 
 /* Call when the replica has refused a call because it isn't the master.  `master` is the
  * master's address that the replica returned, if any. */
-void link_refused(struct engine *e, uint64_t now_ms, struct wire_text master);
+void link_refused(struct engine *e, uint64_t now_ms, struct bytes master);
 /* Call when the connection no longer leads to the master, and never will.  The link awaits the
  * replies that it can't do without, and connects to the same endpoint again. */
 void link_dismissed(struct engine *e, uint64_t now_ms);

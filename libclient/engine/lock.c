@@ -29,7 +29,7 @@ enum {
 /* -------------------------------------------------------------------- locks */
 
 static struct lockd_lock *lock_new(struct lockd_session *s, const char *name,
-                                   enum wire_mode mode)
+                                   enum lease_mode mode)
 {
     const size_t name_size = strlen(name) + 1;
     const size_t sequencer_size = name_size + SEQUENCER_EXTRA;
@@ -131,10 +131,10 @@ static enum lockd_rc begin_acquire(struct lockd_lock *lock, uint64_t now_ms,
 
 static enum lockd_rc check_options(struct engine *e, const struct lockd_lock_options *o)
 {
-    if (o->delay_ms > WIRE_DELAY_MS_MAX) {
+    if (o->delay_ms > LEASE_DELAY_MS_MAX) {
         return engine_refuse(e, LOCKD_E_INVALID, "options->delay_ms must be at most 60000");
     }
-    if (o->places > WIRE_PLACES_MAX) {
+    if (o->places > LEASE_PLACES_MAX) {
         return engine_refuse(e, LOCKD_E_INVALID, "options->places must be at most 10000");
     }
     if (o->mode != 0 && o->places != 0) {
@@ -146,12 +146,12 @@ static enum lockd_rc check_options(struct engine *e, const struct lockd_lock_opt
 }
 
 /* With places, the mode is left out. */
-static enum wire_mode mode_of(const struct lockd_lock_options *o)
+static enum lease_mode mode_of(const struct lockd_lock_options *o)
 {
     if (o != NULL && o->places > 0) {
-        return WIRE_MODE_NONE;
+        return LEASE_MODE_NONE;
     }
-    return o != NULL && o->mode == LOCKD_SHARED ? WIRE_SHARED : WIRE_EXCLUSIVE;
+    return o != NULL && o->mode == LOCKD_SHARED ? LEASE_SHARED : LEASE_EXCLUSIVE;
 }
 
 static enum lockd_rc check_acquire(const struct lockd_session *s,
@@ -203,7 +203,7 @@ enum lockd_rc engine_acquire(struct lockd_session *session, uint64_t now_ms, con
                              lockd_done *done, void *context, struct lockd_lock **ret_lock)
 {
     const struct acquire_arguments arguments = {
-        .name = name, .if_instance = WIRE_ANY, .options = options};
+        .name = name, .if_instance = LEASE_ANY, .options = options};
     return lock_acquire(session, now_ms, &arguments, timeout_ms, done, context, ret_lock);
 }
 
@@ -212,7 +212,7 @@ static bool take_sequencer(struct lockd_lock *lock, const struct wire_reply *rep
     if (reply->token == 0 || reply->sequencer.size >= lock->sequencer_size) {
         return false;
     }
-    memcpy(lock->sequencer, reply->sequencer.data, reply->sequencer.size);
+    memcpy(lock->sequencer, reply->sequencer.chars, reply->sequencer.size);
     lock->sequencer[reply->sequencer.size] = 0;
     lock->token = reply->token;
     return true;

@@ -30,10 +30,10 @@ enum {
     ORDERED_MS = 1000, /* See nearby_note_overtaken(). */
 };
 
-static bool text_is(struct wire_text text, const char *string)
+static bool text_is(struct bytes text, const char *string)
 {
     return text.size == strlen(string) &&
-           (text.size == 0 || memcmp(text.data, string, text.size) == 0);
+           (text.size == 0 || memcmp(text.chars, string, text.size) == 0);
 }
 
 static bool is_read_replica(const struct wire_status *status)
@@ -66,7 +66,7 @@ void nearby_note_status(struct engine *e, const struct wire_status *status)
     if (n->link != 0 && n->cell_id[0] != 0 && !text_is(status->cell_id, n->cell_id)) {
         n->failed = true; /* The cell was recovered, and the read replica may be the old one's. */
     }
-    memcpy(n->cell_id, status->cell_id.data, status->cell_id.size);
+    memcpy(n->cell_id, status->cell_id.chars, status->cell_id.size);
     n->cell_has_read_replica = false;
     for (uint32_t i = 0; i < status->members_count; i++) {
         n->cell_has_read_replica |= status->members[i].read_replica;

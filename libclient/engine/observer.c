@@ -41,7 +41,7 @@ void lockd_leader_free(struct lockd_leader *leader)
 }
 
 static struct lockd_leader *leader_new(enum lockd_rc rc, uint64_t revision, uint64_t token,
-                                       struct wire_text value)
+                                       struct bytes value)
 {
     struct lockd_leader *leader = malloc(sizeof *leader + value.size + 1);
     if (leader != NULL) {
@@ -80,7 +80,7 @@ static bool set_next(struct lockd_observer *o, struct lockd_leader *leader)
 /* Replaces an untaken leader.  Does nothing if the program already has this leader and value.
  * False: out of memory. */
 static bool report_leader(struct lockd_observer *o, uint64_t revision, struct term term,
-                          struct wire_text value)
+                          struct bytes value)
 {
     if (o->next != NULL && same_term(&term, &o->next_term)) {
         return true;
@@ -96,7 +96,7 @@ static bool report_leader(struct lockd_observer *o, uint64_t revision, struct te
 static bool report_no_leader(struct lockd_observer *o, uint64_t revision)
 {
     return report_leader(o, revision, (struct term){.token = 0},
-                         (struct wire_text){.data = NULL});
+                         (struct bytes){.chars = NULL});
 }
 
 struct lockd_leader *observer_take(struct lockd_observer *o)
@@ -178,7 +178,7 @@ static void search_grant(struct lockd_observer *o, uint64_t token)
 
 /* Whether the holder has written the file, according to a read.  False: `ret_written` isn't
  * known yet. */
-static bool find_written(struct lockd_observer *o, const struct wire_stat *stat,
+static bool find_written(struct lockd_observer *o, const struct lease_stat *stat,
                          bool *ret_written)
 {
     const uint64_t token = o->holder_token;
@@ -202,11 +202,12 @@ static bool find_written(struct lockd_observer *o, const struct wire_stat *stat,
 /* False: the read must be repeated. */
 static bool take_read(struct lockd_observer *o, const struct wire_reply *reply)
 {
-    const struct wire_stat *stat = &reply->stat;
+    const struct lease_stat *stat = &reply->stat;
     bool written = false;
     o->holder_token = reply->error == WIRE_OK ? stat->lock_token : 0;
-    if (o->holder_token != 0 && o->holder_token == o->known_token && stat->generation != 0 &&
-        stat->generation == o->known_generation) {
+    if (o->holder_token != 0 && o->holder_token == o->known_token &&
+        stat->content_generation != 0 &&
+        stat->content_generation == o->known_generation) {
         return true; /* Whatever a gap hides, it is neither a grant nor a write. */
     }
     if (!find_written(o, stat, &written)) {
@@ -216,7 +217,7 @@ static bool take_read(struct lockd_observer *o, const struct wire_reply *reply)
     const bool reported = written ? report_leader(o, reply->revision, term, reply->content)
                                   : report_no_leader(o, reply->revision);
     o->known_token = reported ? o->holder_token : 0;
-    o->known_generation = stat->generation;
+    o->known_generation = stat->content_generation;
     return reported;
 }
 
@@ -243,7 +244,7 @@ static bool report_final_error(struct lockd_observer *o, const struct wire_reply
     drop_next(o);
     const enum lockd_rc rc = is_stranded ? LOCKD_E_UNAVAILABLE : error_rc(reply->error);
     o->has_failed = set_next(
-        o, leader_new(rc, /* revision= */ 0, /* token= */ 0, (struct wire_text){.data = NULL}));
+        o, leader_new(rc, /* revision= */ 0, /* token= */ 0, (struct bytes){.chars = NULL}));
     return o->has_failed;
 }
 
@@ -315,7 +316,7 @@ static void on_written(struct lockd_observer *o, const struct wire_event *event)
 
 static void on_granted(struct lockd_observer *o, const struct wire_event *event)
 {
-    if (event->mode != WIRE_EXCLUSIVE) {
+    if (event->mode != LEASE_EXCLUSIVE) {
         return; /* A shared holder doesn't lead. */
     }
     o->holder_token = event->token;

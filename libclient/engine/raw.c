@@ -30,7 +30,7 @@ enum lockd_rc engine_send(struct engine *e, uint64_t now_ms, const struct wire_r
 }
 
 void raw_answered(struct call *c, uint64_t now_ms, const struct wire_reply *reply,
-                  struct wire_text line)
+                  struct bytes line)
 {
     struct engine *e = c->engine;
     const bool deposed = reply->status != NULL && !wire_is_master(reply->status);
@@ -49,7 +49,7 @@ void raw_answered(struct call *c, uint64_t now_ms, const struct wire_reply *repl
                   &(struct wire_reply){.has_content = true, .content = line});
 }
 
-void raw_notify(struct engine *e, struct wire_text line)
+void raw_notify(struct engine *e, struct bytes line)
 {
     struct answer *a = e->config.notified == NULL
                            ? NULL

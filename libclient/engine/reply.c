@@ -108,7 +108,7 @@ bool error_is_outcome(enum wire_error error)
 }
 
 /* The cell's "not executed" is only about the attempt that it has refused. */
-void call_explain_refusal(struct call *c, struct wire_text message)
+void call_explain_refusal(struct call *c, struct bytes message)
 {
     if (c->answer == NULL) {
         return;
@@ -350,7 +350,7 @@ void call_reply_malformed(struct call *c, uint64_t now_ms, const char *detail)
         return;
     }
     if (c->answer != NULL) {
-        answer_detail(c->answer, (struct wire_text){.data = detail, .size = strlen(detail)});
+        answer_detail(c->answer, (struct bytes){.chars = detail, .size = strlen(detail)});
     }
     call_end(c, now_ms, rc);
 }

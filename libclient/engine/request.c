@@ -21,7 +21,7 @@ enum {
     CONTENT_MAX_BYTES = 256 * 1024, /* Fits into a line in either encoding. */
     SESSION_BYTES = 1024,           /* What the engine adds to a line for the session. */
     /* What the engine adds to a line for `home` and `sessions` of a cross-cell transaction. */
-    TWOPHASE_BYTES = 2 * NAME_MAX_BYTES + 128 * WIRE_PARTNERS_MAX,
+    TWOPHASE_BYTES = 2 * NAME_MAX_BYTES + 128 * GROUP_CELLS_MAX,
 };
 
 static uint32_t operations_count(const struct wire_request *r)
@@ -40,8 +40,8 @@ static const struct wire_request *operation_at(const struct wire_request *r, uin
 static size_t texts_bytes(const struct wire_request *r)
 {
     size_t size =
-        r->name.size + r->content.size + r->after.size + r->label.size + r->guard.name.size;
-    for (size_t i = 0; i < WIRE_RIGHTS; i++) {
+        r->name.size + r->content.size + r->after.size + r->label.size + r->guard.path.size;
+    for (size_t i = 0; i < LEASE_RIGHTS; i++) {
         size += r->acl[i].size;
     }
     return size;
@@ -54,8 +54,8 @@ size_t request_bytes(const struct wire_request *r)
         return size;
     }
     for (uint32_t i = 0; i < r->conditions_count; i++) {
-        const struct wire_condition *c = &r->conditions[i];
-        size += sizeof *c + c->name.size + c->content.size + c->guard.name.size;
+        const struct lease_condition *c = &r->conditions[i];
+        size += sizeof *c + c->path.size + c->content.size + c->guard.path.size;
     }
     for (uint32_t i = 0; i < operations_count(r); i++) {
         size += sizeof *r + texts_bytes(operation_at(r, i));
@@ -64,11 +64,11 @@ size_t request_bytes(const struct wire_request *r)
 }
 
 /* Copies a text to `*at`, and points it to the copy.  An absent text (NULL) stays absent. */
-static void copy_text(char **at, struct wire_text *text)
+static void copy_text(char **at, struct bytes *text)
 {
     if (text->data != NULL) {
-        memcpy(*at, text->data, text->size);
-        text->data = *at;
+        memcpy(*at, text->chars, text->size);
+        text->chars = *at;
         *at += text->size;
     }
 }
@@ -79,8 +79,8 @@ static void copy_texts(char **at, struct wire_request *r)
     copy_text(at, &r->content);
     copy_text(at, &r->after);
     copy_text(at, &r->label);
-    copy_text(at, &r->guard.name);
-    for (size_t i = 0; i < WIRE_RIGHTS; i++) {
+    copy_text(at, &r->guard.path);
+    for (size_t i = 0; i < LEASE_RIGHTS; i++) {
         copy_text(at, &r->acl[i]);
     }
 }
@@ -88,20 +88,20 @@ static void copy_texts(char **at, struct wire_request *r)
 static void copy_txn_elements(char **at, struct wire_request *r)
 {
     const uint32_t count = operations_count(r);
-    struct wire_condition *conditions =
+    struct lease_condition *conditions =
         block_take(at, r->conditions_count * sizeof *conditions);
     struct wire_request *operations = block_take(at, count * sizeof *operations);
     for (uint32_t i = 0; i < r->conditions_count; i++) {
         conditions[i] = r->conditions[i];
-        copy_text(at, &conditions[i].name);
+        copy_text(at, &conditions[i].path);
         copy_text(at, &conditions[i].content);
-        copy_text(at, &conditions[i].guard.name);
+        copy_text(at, &conditions[i].guard.path);
     }
     for (uint32_t i = 0; i < count; i++) {
         operations[i] = *operation_at(r, i);
         copy_texts(at, &operations[i]);
     }
-    r->home = (struct wire_text){.data = NULL}; /* The engine chooses these two. */
+    r->home = (struct bytes){.chars = NULL}; /* The engine chooses these two. */
     r->partners_count = 0;
     r->conditions = conditions;
     r->then = operations;
@@ -111,7 +111,7 @@ static void copy_txn_elements(char **at, struct wire_request *r)
 void request_copy(struct wire_request *ret_request, const struct wire_request *r, char *data)
 {
     static_assert(_Alignof(struct wire_request) <= _Alignof(max_align_t) &&
-                      sizeof(struct wire_condition) % _Alignof(struct wire_request) == 0,
+                      sizeof(struct lease_condition) % _Alignof(struct wire_request) == 0,
                   "structs in a row are aligned");
     *ret_request = *r;
     if (r->method == OP_NODE_TXN) {
@@ -122,14 +122,14 @@ void request_copy(struct wire_request *ret_request, const struct wire_request *r
 
 /* -------------------------------------------------------------------- check */
 
-static bool is_name(struct wire_text text)
+static bool is_name(struct bytes text)
 {
     return text.size <= NAME_MAX_BYTES && wire_is_text(text);
 }
 
 enum lockd_rc check_name(const char *name)
 {
-    const struct wire_text text = {.data = name, .size = strlen(name)};
+    const struct bytes text = {.chars = name, .size = strlen(name)};
     return is_name(text) ? LOCKD_OK : LOCKD_E_BAD_NAME;
 }
 
@@ -143,8 +143,8 @@ static enum lockd_rc check_texts(const struct wire_request *r)
     if (r->content.data == NULL && r->content.size > 0) {
         return invalid("content is NULL, but size isn't 0");
     }
-    bool names_are_valid = is_name(r->name) && is_name(r->after) && is_name(r->guard.name);
-    for (size_t i = 0; i < WIRE_RIGHTS; i++) {
+    bool names_are_valid = is_name(r->name) && is_name(r->after) && is_name(r->guard.path);
+    for (size_t i = 0; i < LEASE_RIGHTS; i++) {
         names_are_valid = names_are_valid && is_name(r->acl[i]);
     }
     if (!names_are_valid) {
@@ -165,7 +165,7 @@ static enum lockd_rc check_length(const struct wire_request *txn)
     }
     struct wire_buffer line = {.data = NULL};
     struct wire_request r = *txn;
-    r.id = (struct wire_text){.data = "0", .size = 1};
+    r.id = (struct bytes){.chars = "0", .size = 1};
     wire_print_request(&line, &r);
     const size_t added = SESSION_BYTES + (request_needs_twophase(txn) ? TWOPHASE_BYTES : 0);
     const bool fits = line.size + added <= WIRE_LINE_MAX;
@@ -178,8 +178,8 @@ static enum lockd_rc check_txn(const struct wire_request *txn)
 {
     enum lockd_rc rc = LOCKD_OK;
     for (uint32_t i = 0; i < txn->conditions_count && rc == LOCKD_OK; i++) {
-        const struct wire_condition *c = &txn->conditions[i];
-        if (!is_name(c->name) || !is_name(c->guard.name)) {
+        const struct lease_condition *c = &txn->conditions[i];
+        if (!is_name(c->path) || !is_name(c->guard.path)) {
             rc = LOCKD_E_BAD_NAME;
         } else if (!content_fits(c->content.size)) {
             rc = LOCKD_E_TOO_LARGE;

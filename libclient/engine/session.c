@@ -260,7 +260,7 @@ static void on_opened(struct call *c, uint64_t now_ms, const struct wire_reply *
     }
     s->id = reply->session;
     print_session_id(s->id_text, s->id);
-    memcpy(s->secret, reply->secret.data, WIRE_SECRET);
+    memcpy(s->secret, reply->secret.chars, WIRE_SECRET);
     cache_session_opened(s, c->sent_ms, reply->cache_ms);
     extend(s, c->sent_ms, now_ms, reply->lease_ms);
     if (s->cell_session.parent != NULL) {
@@ -403,7 +403,7 @@ static bool make_calls(struct lockd_session *s, uint32_t lease_ms, bool cache)
     struct wire_request opening = request_for(OP_SESSION_OPEN, /* name= */ NULL);
     opening.lease_ms = lease_ms;
     opening.label =
-        (struct wire_text){.data = s->engine->label, .size = strlen(s->engine->label)};
+        (struct bytes){.chars = s->engine->label, .size = strlen(s->engine->label)};
     opening.cache = cache;
     s->keepalive = call_new(s->engine, &session_keepalive, s, &keepalive, /* answer= */ NULL);
     s->opening = call_new(s->engine, &session_open, s, &opening, /* answer= */ NULL);

@@ -306,8 +306,8 @@ static uint64_t hash_of_event(const struct wire_event *event)
     hash = add_to_hash(hash, event->session);
     hash = add_to_hash(hash, event->token);
     for (size_t i = 0, slashes = 0; i < event->name.size; i++) {
-        slashes += event->name.data[i] == '/';
-        hash = slashes < 3 ? hash : add_to_hash(hash, (unsigned char)event->name.data[i]);
+        slashes += event->name.chars[i] == '/';
+        hash = slashes < 3 ? hash : add_to_hash(hash, (unsigned char)event->name.chars[i]);
     }
     return hash;
 }

@@ -158,13 +158,13 @@ static struct wire_watch entry_of(struct lockd_watch *w)
     w->resent_count = w->hashes_count;
     return (struct wire_watch){
         .watch = w->id,
-        .name = {.data = w->name, .size = strlen(w->name)},
+        .name = {.chars = w->name, .size = strlen(w->name)},
         .scope = (enum wire_scope)w->scope,
         .watched = w->watched,
-        .from = from_now ? WIRE_ANY
+        .from = from_now ? LEASE_ANY
                          : w->received_revision -
                                (is_incomplete && w->received_revision > 0 ? 1 : 0),
-        .if_instance = w->instance != 0 ? w->instance : WIRE_ANY,
+        .if_instance = w->instance != 0 ? w->instance : LEASE_ANY,
         .content = w->content,
         .old = w->old,
     };

@@ -41,10 +41,10 @@ struct node_state {
      * are 0. */
     bool readable;
     bool exists;
-    struct wire_stat stat;
+    struct lease_stat stat;
     uint64_t ttl_ms;
     bool acl_readable;
-    char acl[WIRE_RIGHTS][ACL_NAME_MAX + 1];
+    char acl[LEASE_RIGHTS][ACL_NAME_MAX + 1];
 };
 
 /* A node to be copied between cells: the state of the original, and of the target cell's copy. */
@@ -76,7 +76,7 @@ struct copier {
 };
 
 struct transaction {
-    struct wire_request operations[WIRE_TXN_MAX];
+    struct wire_request operations[LEASE_TXN_MAX];
     uint32_t count;
     size_t bytes;
 };
@@ -103,7 +103,7 @@ static void take_content(struct copier *k, struct node *n, const struct wire_rep
     n->content_size = reply->content.size;
     n->content = reply->error == WIRE_OK ? malloc(n->content_size + 1) : NULL;
     if (n->content != NULL) {
-        copy_terminated(n->content, n->content_size + 1, reply->content.data, n->content_size);
+        copy_terminated(n->content, n->content_size + 1, reply->content.chars, n->content_size);
     } else if (reply->error == WIRE_OK) {
         fanout_fail(&k->fanout, LOCKD_E_NO_MEMORY, 0, "out of memory");
     }
@@ -126,8 +126,8 @@ static void take_read(struct copier *k, const struct call *c, const struct wire_
         node_state->ttl_ms = reply->ttl_ms;
     } else {
         node_state->acl_readable = reply->error == WIRE_OK;
-        for (size_t i = 0; i < WIRE_RIGHTS; i++) {
-            copy_terminated(node_state->acl[i], sizeof node_state->acl[i], reply->acl[i].data,
+        for (size_t i = 0; i < LEASE_RIGHTS; i++) {
+            copy_terminated(node_state->acl[i], sizeof node_state->acl[i], reply->acl[i].chars,
                             reply->acl[i].size);
         }
     }
@@ -182,7 +182,7 @@ static bool needs_acl(const struct node *n, const struct copied_change *change)
 {
     const bool are_compared = n->original.acl_readable && n->copy.acl_readable;
     bool needed = false;
-    for (size_t i = 0; i < WIRE_RIGHTS; i++) {
+    for (size_t i = 0; i < LEASE_RIGHTS; i++) {
         needed |= are_compared ? strcmp(n->original.acl[i], n->copy.acl[i]) != 0
                                : change->acl[i].data != NULL && !n->written;
     }
@@ -197,7 +197,7 @@ static struct wire_request operation_on(const struct node *n, enum operation met
                                         const struct copied_change *change)
 {
     struct wire_request r = request_for(method, change->name);
-    r.if_instance = n->copy.exists ? n->copy.stat.instance : WIRE_ANY;
+    r.if_instance = n->copy.exists ? n->copy.stat.instance : LEASE_ANY;
     return r;
 }
 
@@ -208,21 +208,21 @@ static struct wire_request content_operation(const struct node *n,
     struct wire_request r = operation_on(n, OP_NODE_PUT, change);
     r.kind = original->readable ? original->stat.kind : change->kind;
     r.content =
-        original->readable ? (struct wire_text){n->content, n->content_size} : change->content;
+        original->readable ? bytes_of(n->content, n->content_size) : change->content;
     r.ttl_ms = !original->readable     ? change->ttl_ms
                : original->ttl_ms != 0 ? original->ttl_ms
-               : copy->ttl_ms != 0     ? WIRE_NO_TTL
+               : copy->ttl_ms != 0     ? LEASE_TTL_NONE
                                        : 0;
-    if (r.kind == WIRE_DIRECTORY && r.content.data == NULL && !copy->exists) {
+    if (r.kind == LEASE_DIRECTORY && r.content.data == NULL && !copy->exists) {
         r.method = OP_NODE_CREATE;
         return r;
     }
     r.has_content = true;
-    r.content = r.content.data != NULL ? r.content : (struct wire_text){.data = "", .size = 0};
-    if (copy->readable && (!copy->exists || copy->stat.generation != 0)) {
+    r.content = r.content.data != NULL ? r.content : (struct bytes){.chars = "", .size = 0};
+    if (copy->readable && (!copy->exists || copy->stat.content_generation != 0)) {
         /* Write only if the copy hasn't changed since it was read.  If there was no copy, the
          * generation is 0, which means that the node must not exist. */
-        r.if_generation = copy->stat.generation;
+        r.if_generation = copy->stat.content_generation;
     }
     return r;
 }
@@ -231,8 +231,8 @@ static struct wire_request acl_operation(const struct node *n,
                                          const struct copied_change *change)
 {
     struct wire_request r = operation_on(n, OP_NODE_SET_ACL, change);
-    for (size_t i = 0; i < WIRE_RIGHTS; i++) {
-        const struct wire_text read = {n->original.acl[i], strlen(n->original.acl[i])};
+    for (size_t i = 0; i < LEASE_RIGHTS; i++) {
+        const struct bytes read = {.chars = n->original.acl[i], .size = strlen(n->original.acl[i])};
         const bool is_same =
             n->copy.acl_readable && strcmp(n->original.acl[i], n->copy.acl[i]) == 0;
         /* Set only the ACL names that change.  Setting an unchanged name again would fail if
@@ -243,7 +243,7 @@ static struct wire_request acl_operation(const struct node *n,
             r.acl[i] = read;
         }
     }
-    r.if_generation = n->copy.exists ? n->copy.stat.acl_generation : WIRE_ANY;
+    r.if_generation = n->copy.exists ? n->copy.stat.acl_generation : LEASE_ANY;
     return r;
 }
 
@@ -252,7 +252,7 @@ static struct wire_request acl_operation(const struct node *n,
 static void add(struct transaction *t, struct node *n, struct wire_request operation)
 {
     t->bytes += operation.content.size + operation.name.size;
-    if (t->count < WIRE_TXN_MAX && (t->count == 0 || t->bytes <= CONTENTS_MAX)) {
+    if (t->count < LEASE_TXN_MAX && (t->count == 0 || t->bytes <= CONTENTS_MAX)) {
         t->operations[t->count++] = operation;
         n->in_transaction = true;
     } else {
@@ -299,7 +299,8 @@ static bool check_originals(struct copier *k)
              * the rights that it grants. */
             fanout_fail(&k->fanout, LOCKD_E_INVALID, i, "ephemeral nodes can't be copied");
         }
-        usable &= !n->original.exists || n->original.stat.generation == 0 || n->content != NULL;
+        usable &= !n->original.exists || n->original.stat.content_generation == 0 ||
+                  n->content != NULL;
     }
     return usable && k->fanout.rc == LOCKD_OK;
 }
@@ -373,7 +374,7 @@ static void test_originals(struct copier *k, uint64_t now_ms)
         struct wire_request put = request_for(OP_NODE_PUT, change->name);
         put.kind = change->kind;
         put.has_content = true;
-        put.content.data = "";
+        put.content.chars = "";
         put.if_instance = change->instance;
         put.if_generation = change->generation;
         const struct wire_request twice[] = {put, put};

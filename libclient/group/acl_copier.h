@@ -16,14 +16,14 @@ struct copied_change {
     enum { COPIED_KEPT, COPIED_WRITTEN, COPIED_DELETED } effect;
     /* The node's kind.  The members from here to `generation` are valid only for
      * COPIED_WRITTEN. */
-    enum wire_kind kind;
+    enum lease_kind kind;
     /* The written content; `data` is NULL for a directory that was created without content. */
-    struct wire_text content;
+    struct bytes content;
     uint64_t ttl_ms;               /* The time to live that the request specified. */
     uint64_t instance, generation; /* The original node's instance and version after the command. */
     /* The new ACL name for each access right.  `data` is NULL if the command didn't change that
      * right's ACL. */
-    struct wire_text acl[WIRE_RIGHTS];
+    struct bytes acl[LEASE_RIGHTS];
 };
 
 /* Called when the changed ACL nodes have been copied to one cell, or the copy has failed.  `why` is

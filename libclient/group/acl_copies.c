@@ -34,7 +34,7 @@ struct copies {
     bool failed;
     /* A copy of the program's request.  Its strings are stored in `data`. */
     struct wire_request request;
-    struct copied_change changes[WIRE_TXN_MAX];
+    struct copied_change changes[LEASE_TXN_MAX];
     _Alignas(max_align_t) char data[];
 };
 
@@ -75,11 +75,11 @@ static bool changes_copied_node(const struct wire_request *r, const struct wire_
 
 /* Returns an allocated copy of the name, rewritten to start with "/ls/local".  A cell that is still
  * joining the group doesn't accept "/ls/<group>" yet.  Returns NULL if out of memory. */
-static char *local_name(struct wire_text name)
+static char *local_name(struct bytes name)
 {
     const struct bytes top = group_top_of(name);
     const size_t size =
-        top.size == 0 ? 0 : name.size - (size_t)((const char *)top.data - name.data);
+        top.size == 0 ? 0 : name.size - (size_t)((const char *)top.data - name.chars);
     char *local = calloc(1, sizeof ROOT + 1 + size);
     if (local != NULL) {
         memcpy(local, ROOT, sizeof ROOT);
@@ -93,7 +93,7 @@ static char *local_name(struct wire_text name)
 
 /* Returns the entry for this node in the sorted array of changes, and inserts one if there is
  * none.  Returns NULL if out of memory. */
-static struct copied_change *change_of(struct copies *all, struct wire_text name)
+static struct copied_change *change_of(struct copies *all, struct bytes name)
 {
     char *local = local_name(name);
     if (local == NULL) {
@@ -114,23 +114,23 @@ static struct copied_change *change_of(struct copies *all, struct wire_text name
 }
 
 static void note_operation(struct copied_change *change, const struct wire_request *r,
-                           const struct wire_stat *stat)
+                           const struct lease_stat *stat)
 {
     if (r->method == OP_NODE_DELETE) {
         *change = (struct copied_change){.name = change->name, .effect = COPIED_DELETED};
     } else if (r->method == OP_NODE_SET_ACL) {
-        for (size_t i = 0; i < WIRE_RIGHTS; i++) {
+        for (size_t i = 0; i < LEASE_RIGHTS; i++) {
             change->acl[i] = r->acl[i].data != NULL ? r->acl[i] : change->acl[i];
         }
     } else {
-        const bool is_bare = stat->kind == WIRE_DIRECTORY && !r->has_content;
-        const struct wire_text empty = {.data = is_bare ? NULL : ""};
+        const bool is_bare = stat->kind == LEASE_DIRECTORY && !r->has_content;
+        const struct bytes empty = {.chars = is_bare ? NULL : ""};
         change->effect = COPIED_WRITTEN;
         change->kind = stat->kind;
         change->content = r->content.size > 0 ? r->content : empty;
         change->ttl_ms = r->ttl_ms != 0 ? r->ttl_ms : change->ttl_ms;
         change->instance = stat->instance;
-        change->generation = stat->generation;
+        change->generation = stat->content_generation;
     }
 }
 
@@ -139,7 +139,7 @@ static void note_changes(struct copies *all, const struct wire_reply *reply)
     const struct wire_result only = {.stat = reply->stat, .name = reply->name};
     uint32_t count;
     const struct wire_request *operations = executed(&all->request, reply, &count);
-    for (uint32_t i = 0; i < count && i < WIRE_TXN_MAX; i++) {
+    for (uint32_t i = 0; i < count && i < LEASE_TXN_MAX; i++) {
         const struct wire_request *r = &operations[i];
         const struct wire_result *result = r == &all->request ? &only : &reply->results[i];
         if (!is_write(r->method)) {

@@ -28,7 +28,7 @@ void fanout_fail(struct fanout *f, enum lockd_rc rc, uint32_t tag, const char *w
 void fanout_fail_with_reply(struct fanout *f, uint32_t tag, const struct wire_reply *reply)
 {
     char why[WIRE_DETAIL_MAX];
-    copy_terminated(why, sizeof why, reply->message.data, reply->message.size);
+    copy_terminated(why, sizeof why, reply->message.chars, reply->message.size);
     fanout_fail(f, error_rc(reply->error), tag,
                 why[0] != 0 ? why : wire_error_text(reply->error));
 }

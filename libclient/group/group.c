@@ -279,7 +279,7 @@ const char *group_status(struct engine *e, uint64_t now_ms, const struct wire_st
     if (e->config.only_given) {
         return NULL;
     }
-    if (!group_parse_number(bytes_of(status->cell_id.data, status->cell_id.size), 16,
+    if (!group_parse_number(status->cell_id, 16,
                             &e->in_group.cell_id)) {
         e->in_group.cell_id = 0;
     }

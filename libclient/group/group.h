@@ -74,7 +74,7 @@ void group_refresh_map(struct engine *e);
 
 /* Returns the top-level name of a path: its first component after "/ls/<cell>/".  The result is
  * empty for the root directory and for a malformed path. */
-struct bytes group_top_of(struct wire_text name);
+struct bytes group_top_of(struct bytes name);
 
 /* Returns the engine (a connection and its queues) for a cell of the group's map, and creates it on
  * first use.  NULL if memory is short, the client has too many engines, or the cell's endpoints are
@@ -84,7 +84,7 @@ struct engine *group_engine_of_cell(struct engine *e, const struct group_cell *c
 /* Returns the engine (a connection and its queues) to use for requests about `name`.  Outside a
  * group, or until the group's map has been read, this is the engine that the program created.
  * Returns NULL if group_engine_of_cell() can't create the engine. */
-struct engine *group_engine_of_name(struct engine *e, struct wire_text name);
+struct engine *group_engine_of_name(struct engine *e, struct bytes name);
 
 /* Follows a redirect: the cell of engine `e` has answered `moved` for the name.  Afterwards
  * group_engine_of_name() returns the engine of the cell named in the reply, if the group's map has
@@ -93,7 +93,7 @@ struct engine *group_engine_of_name(struct engine *e, struct wire_text name);
  * The reply may carry a ticket, the proof that a migration's source has handed the directory over.
  * The destination then gets the ticket (group.take) before all other requests, and so starts
  * serving the directory.  Reads only `cell`, `group_epoch` and `ticket` of the reply. */
-bool group_follow(struct engine *e, uint64_t now_ms, struct wire_text name,
+bool group_follow(struct engine *e, uint64_t now_ms, struct bytes name,
                   const struct wire_reply *reply);
 
 /* Returns the backoff, with jitter, before the next attempt of a request.  `refusals` (at least 1)

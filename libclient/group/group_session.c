@@ -47,7 +47,7 @@ static void on_local_call_deadline(struct call *c, uint64_t now_ms)
         const bool keeps = c->answer != NULL && c->answer->detail[0] != 0 &&
                            endpoints_is_local(&s->engine->endpoints);
         if (c->answer != NULL && why[0] != 0 && !keeps) {
-            answer_detail(c->answer, (struct wire_text){.data = why, .size = strlen(why)});
+            answer_detail(c->answer, (struct bytes){.chars = why, .size = strlen(why)});
         }
     }
     call_end(c, now_ms, rc);
@@ -258,7 +258,7 @@ bool group_session_close(struct lockd_session *s, uint64_t deadline_ms, struct a
 
 /* -------------------------------------------------------- the per-cell caches */
 
-struct lockd_session *group_session_cache_of(struct lockd_session *s, struct wire_text name)
+struct lockd_session *group_session_cache_of(struct lockd_session *s, struct bytes name)
 {
     return cell_session_at(s, group_engine_of_name(s->engine, name));
 }

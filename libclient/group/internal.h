@@ -168,7 +168,7 @@ void engine_adopt_map(struct engine *e, uint64_t now_ms);
 struct wire_request map_request(void);
 /* Parses the text of a map into a new allocation.  Returns NULL if the text isn't a valid map of a
  * group with the same name, or if out of memory. */
-struct map_copy *map_parse(const struct group *g, struct wire_text text);
+struct map_copy *map_parse(const struct group *g, struct bytes text);
 /* Replaces the client's map with `copy`, and takes ownership of it.  Then updates the connections
  * to the cells, the sessions and waiting calls. */
 void map_adopt(struct group *g, uint64_t now_ms, struct map_copy *copy);
@@ -207,16 +207,16 @@ void roll_call_end(struct group *g, uint64_t now_ms);
 
 /* Returns the rest of a path after "/ls/<cell>/".  The result is empty for the root directory
  * and for a malformed path. */
-struct bytes route_path_of(struct wire_text name);
+struct bytes route_path_of(struct bytes name);
 /* Returns the name that determines which cell the call is sent to.  The result is empty if the call
  * is tied to a particular cell, or has no name. */
-struct wire_text route_name(const struct call *c);
+struct bytes route_name(const struct call *c);
 /* Returns the cell to ask about a name: the cell that a redirect has named for it, or else the
  * name's default cell in the group's map.  The client must have that map. */
-const struct group_cell *route_cell_of_name(struct group *g, struct wire_text name);
+const struct group_cell *route_cell_of_name(struct group *g, struct bytes name);
 /* Caches a redirect: remembers that the cell with this id stores the top-level directory or file in
  * the path `name`. */
-void route_hint(struct engine *to, struct wire_text name, uint64_t cell);
+void route_hint(struct engine *to, struct bytes name, uint64_t cell);
 /* Call whenever the routing of a name may have changed.  The followers of the name's new cell may
  * have outdated data for it.  So the client then sends each cell's sequential reads to its master,
  * until that master has answered once. */
@@ -273,7 +273,7 @@ bool reply_confirms_withdrawal(const struct call *c, const struct wire_reply *re
 
 /* Iterates over the names of a transaction like wire_txn_next_name(), but yields only the first
  * name under each top-level name. */
-bool request_next_top(const struct wire_request *txn, uint32_t *at, struct wire_text *ret_name);
+bool request_next_top(const struct wire_request *txn, uint32_t *at, struct bytes *ret_name);
 /* Returns whether the request is a single write that needs a cross-cell transaction: its guard (a
  * lock that must be held for the write to take effect) is under a different top-level name from its
  * node. */
@@ -289,7 +289,7 @@ bool twophase_call_wrap_refused(struct call *c, uint64_t now_ms, const struct wi
 /* Chooses the coordinator of a cross-cell transaction: the participating cell with the lowest id.
  * Returns a path from the transaction that this cell stores.  The request identifies its
  * coordinator by that path, in the field `home`. */
-struct wire_text twophase_call_coordinating_name(const struct call *c);
+struct bytes twophase_call_coordinating_name(const struct call *c);
 /* Picks another coordinator after a cell has refused to coordinate a transaction.  Used when the
  * client has no map of the group.  The coordinator is whichever cell stores the path in the
  * request's `home` field.  So this function sets `home` to the transaction's next top-level name.

@@ -30,7 +30,7 @@ static void on_cancellation_ended(struct call *c, uint64_t now_ms, enum lockd_rc
     (void)rc;
     struct cell_session *state = &c->session->cell_session;
     if (--state->cancellations == 0) {
-        state->withheld = (struct wire_range){0};
+        state->withheld = (struct lease_range){0};
     }
 }
 
@@ -49,7 +49,7 @@ void late_copy_cancel(struct call *c)
         return;
     }
     struct cell_session *state = &c->session->cell_session;
-    struct wire_range *withheld = &state->withheld;
+    struct lease_range *withheld = &state->withheld;
     state->cancellations++;
     if (withheld->first == 0 || c->behind_moved < withheld->first) {
         withheld->first = c->behind_moved;
@@ -83,7 +83,7 @@ bool late_copy_answered(struct call *c, uint64_t now_ms, const struct wire_reply
         return false;
     }
     if (c->retries >= RETRIES_MAX) {
-        c->session->cell_session.withheld = (struct wire_range){0};
+        c->session->cell_session.withheld = (struct lease_range){0};
     } else if (is_undecided) {
         call_retry(c, now_ms); /* reply.c would end it. */
         return true;

@@ -129,7 +129,7 @@ void location_hint_route(struct lockd_session *s, const struct location *loc, co
         const struct group_cell *cell =
             loc->cells == cell_bit(cs->engine) ? cell_of_engine(cs->engine) : NULL;
         if (cell != NULL) {
-            route_hint(cs->engine, (struct wire_text){.data = name, .size = strlen(name)},
+            route_hint(cs->engine, (struct bytes){.chars = name, .size = strlen(name)},
                        cell->id);
         }
     }

@@ -72,13 +72,13 @@ struct wire_request map_request(void)
     return request;
 }
 
-struct map_copy *map_parse(const struct group *g, struct wire_text text)
+struct map_copy *map_parse(const struct group *g, struct bytes text)
 {
     struct map_copy *copy = text.size == 0 ? NULL : malloc(sizeof *copy + text.size);
     if (copy == NULL) {
         return NULL;
     }
-    memcpy(copy->text, text.data, text.size);
+    memcpy(copy->text, text.chars, text.size);
     if (!group_map_parse(bytes_of(copy->text, text.size), &copy->map) ||
         (g->copy != NULL && !bytes_equal(copy->map.name, g->copy->map.name))) {
         free(copy);

@@ -78,7 +78,7 @@ static struct name_fifo *find(const struct hash_table *name_fifos, const struct 
 /* Attaches the call to the FIFO for the top-level name (first path component) of `name`, but
  * doesn't queue it yet.  The FIFO keeps the session's commands to that name in order, and is
  * created if necessary.  Returns false if out of memory. */
-static bool add_entry(struct call *c, struct wire_text name)
+static bool add_entry(struct call *c, struct bytes name)
 {
     struct hash_table *name_fifos = &c->engine->group->name_fifos;
     const struct name_fifo key =
@@ -114,7 +114,7 @@ static bool add_entry(struct call *c, struct wire_text name)
  * of memory. */
 static bool add_entries(struct call *c)
 {
-    struct wire_text name;
+    struct bytes name;
     size_t count = 0;
     for (uint32_t at = 0; request_next_top(&c->request, &at, &name);) {
         count++;
@@ -130,7 +130,7 @@ static bool add_entries(struct call *c)
 
 bool name_fifo_attach(struct call *c)
 {
-    const struct wire_text name = route_name(c);
+    const struct bytes name = route_name(c);
     if (name.size == 0 || !operation_is(c->request.method, OP_IS_COMMAND)) {
         return true;
     }

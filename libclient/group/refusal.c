@@ -65,7 +65,7 @@ static const struct call_kind group_take = {.urgent = true, .ended = on_take_end
  * ticket proves that the source cell has handed the directory over.  No call waits for the reply:
  * if group.take fails, the destination redirects calls back to the source, which supplies the
  * ticket again. */
-static void take(struct engine *e, uint64_t now_ms, struct wire_ticket ticket)
+static void take(struct engine *e, uint64_t now_ms, struct group_ticket ticket)
 {
     if (e->in_group.take != NULL) {
         return;
@@ -80,7 +80,7 @@ static void take(struct engine *e, uint64_t now_ms, struct wire_ticket ticket)
     }
 }
 
-bool group_follow(struct engine *e, uint64_t now_ms, struct wire_text name,
+bool group_follow(struct engine *e, uint64_t now_ms, struct bytes name,
                   const struct wire_reply *reply)
 {
     if (e->config.only_given || e->group == NULL) {
@@ -153,12 +153,12 @@ static uint64_t reply_margin_ms(const struct call *c, uint64_t now_ms)
 }
 
 /* Without memory, a later error only lacks this text. */
-static void keep_refusal(struct call *c, struct wire_text message)
+static void keep_refusal(struct call *c, struct bytes message)
 {
     free(c->last_refusal);
     c->last_refusal = message.size > 0 ? malloc(message.size + 1) : NULL;
     if (c->last_refusal != NULL) {
-        memcpy(c->last_refusal, message.data, message.size);
+        memcpy(c->last_refusal, message.chars, message.size);
         c->last_refusal[message.size] = 0;
     }
 }
@@ -200,7 +200,7 @@ static void refuse_to_leave(struct call *c, uint64_t now_ms)
     static const char why[] = ENGINE_ONLY_GIVEN;
     const struct wire_reply reply = {.method = c->request.method,
                                      .error = WIRE_MOVED,
-                                     .message = {.data = why, .size = sizeof why - 1}};
+                                     .message = {.chars = why, .size = sizeof why - 1}};
     call_fail(c, now_ms, LOCKD_E_UNAVAILABLE, &reply);
 }
 

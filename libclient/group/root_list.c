@@ -66,22 +66,22 @@ struct root_list {
     char last[GROUP_TOP_MAX + 1];
     /* The merged entries, sorted by name, with room for `limit` + 1.  Each entry owns its
      * name. */
-    struct wire_child *entries;
+    struct lease_child *entries;
     uint32_t count;
     char after[];
 };
 
-static int compare(struct wire_text a, struct wire_text b)
+static int compare(struct bytes a, struct bytes b)
 {
-    return bytes_compare(bytes_of(a.data, a.size), bytes_of(b.data, b.size));
+    return bytes_compare(a, b);
 }
 
-static struct wire_text last_of(const struct root_list *l)
+static struct bytes last_of(const struct root_list *l)
 {
-    return (struct wire_text){.data = l->last, .size = strlen(l->last)};
+    return (struct bytes){.chars = l->last, .size = strlen(l->last)};
 }
 
-static bool is_in_page(const struct root_list *l, struct wire_text name)
+static bool is_in_page(const struct root_list *l, struct bytes name)
 {
     return compare(name, l->request.after) > 0 &&
            (l->last[0] == 0 || compare(name, last_of(l)) <= 0);
@@ -91,14 +91,14 @@ static bool is_in_page(const struct root_list *l, struct wire_text name)
 
 static void drop_last(struct root_list *l)
 {
-    free((char *)l->entries[--l->count].name.data);
+    free((char *)l->entries[--l->count].name.chars);
 }
 
 /* Makes the merged page end no later than this name, and drops the entries after it. */
-static void end_page_at(struct root_list *l, struct wire_text name)
+static void end_page_at(struct root_list *l, struct bytes name)
 {
     if (is_in_page(l, name)) {
-        copy_terminated(l->last, sizeof l->last, name.data, name.size);
+        copy_terminated(l->last, sizeof l->last, name.chars, name.size);
     }
     while (l->count > 0 && !is_in_page(l, l->entries[l->count - 1].name)) {
         drop_last(l);
@@ -106,7 +106,7 @@ static void end_page_at(struct root_list *l, struct wire_text name)
 }
 
 /* Returns the index of the first merged entry whose name isn't less than `name`. */
-static uint32_t lower_bound(const struct root_list *l, struct wire_text name)
+static uint32_t lower_bound(const struct root_list *l, struct bytes name)
 {
     uint32_t low = 0;
     for (uint32_t high = l->count; low < high;) {
@@ -121,13 +121,13 @@ static uint32_t lower_bound(const struct root_list *l, struct wire_text name)
 }
 
 /* Inserts an entry into the merged page, or updates the entry with the same name. */
-static void add_entry(struct root_list *l, struct wire_child entry)
+static void add_entry(struct root_list *l, struct lease_child entry)
 {
     if (!is_in_page(l, entry.name)) {
         return;
     }
     const uint32_t index = lower_bound(l, entry.name);
-    struct wire_child *at = &l->entries[index];
+    struct lease_child *at = &l->entries[index];
     if (index < l->count && compare(at->name, entry.name) == 0) {
         at->stat = entry.stat;
         at->denied = entry.denied;
@@ -138,7 +138,7 @@ static void add_entry(struct root_list *l, struct wire_child entry)
         fanout_fail(&l->fanout, LOCKD_E_NO_MEMORY, TAG_NO_CELL, "out of memory");
         return;
     }
-    entry.name.data = memcpy(name, entry.name.data, entry.name.size);
+    entry.name.chars = memcpy(name, entry.name.chars, entry.name.size);
     memmove(at + 1, at, (l->count++ - index) * sizeof *at);
     *at = entry;
     if (l->count > l->limit) {
@@ -151,11 +151,11 @@ static void add_entry(struct root_list *l, struct wire_child entry)
 /* Sends a stat request for `given`, a migrating directory that its source cell has handed over but
  * its destination doesn't serve yet.  Neither cell lists such a directory.  The request also
  * completes the migration if it was interrupted. */
-static void ask_for_given(struct root_list *l, uint64_t now_ms, struct wire_text given)
+static void ask_for_given(struct root_list *l, uint64_t now_ms, struct bytes given)
 {
     char top[GROUP_TOP_MAX + 1];
     char name[sizeof ROOT + sizeof top];
-    copy_terminated(top, sizeof top, given.data, given.size);
+    copy_terminated(top, sizeof top, given.chars, given.size);
     JOIN(name, ROOT "/", top);
     const struct wire_request stat = request_for(OP_NODE_STAT, name);
     fanout_send(&l->fanout, now_ms, l->first->entry_engine, &stat, TAG_GIVEN,
@@ -166,9 +166,9 @@ static void take_given(struct root_list *l, const struct call *c,
                        const struct wire_reply *reply)
 {
     const struct bytes top = group_top_of(c->request.name);
-    const struct wire_text name = {.data = (const char *)top.data, .size = top.size};
+    const struct bytes name = top;
     if (reply->error == WIRE_OK) {
-        add_entry(l, (struct wire_child){.name = name, .stat = reply->stat});
+        add_entry(l, (struct lease_child){.name = name, .stat = reply->stat});
     } else if (reply->error == WIRE_DENIED) {
         /* The client isn't allowed to stat the directory.  But this error shows that the directory
          * has arrived at its destination cell, so list all cells again to find it there. */
@@ -182,8 +182,8 @@ static void take_page(struct root_list *l, uint64_t now_ms, uint32_t cell,
                       const struct wire_reply *reply)
 {
     for (uint32_t i = 0; i < reply->children_count; i++) {
-        const struct wire_child *entry = &reply->children[i];
-        const struct bytes name = bytes_of(entry->name.data, entry->name.size);
+        const struct lease_child *entry = &reply->children[i];
+        const struct bytes name = entry->name;
         if (name.size > GROUP_TOP_MAX) {
             fanout_fail(&l->fanout, LOCKD_E_PROTOCOL, cell, "it lists a name that is too long");
             return;
@@ -282,7 +282,7 @@ static struct root_list *root_list_new(const struct wire_request *r)
 {
     const uint32_t limit = r->limit == 0 || r->limit > ENTRIES_MAX ? ENTRIES_MAX : r->limit;
     struct root_list *l = calloc(1, sizeof *l + r->after.size + 1);
-    struct wire_child *entries = calloc(limit + 1, sizeof *entries);
+    struct lease_child *entries = calloc(limit + 1, sizeof *entries);
     if (l == NULL || entries == NULL) {
         free(l);
         free(entries);
@@ -298,8 +298,8 @@ static struct root_list *root_list_new(const struct wire_request *r)
      * these two, the program would get no name at which to start the next page. */
     l->request.limit = limit + LEFT_OUT_MAX < ENTRIES_MAX ? limit + LEFT_OUT_MAX : ENTRIES_MAX;
     if (r->after.size > 0) {
-        copy_terminated(l->after, r->after.size + 1, r->after.data, r->after.size);
-        l->request.after = (struct wire_text){.data = l->after, .size = r->after.size};
+        copy_terminated(l->after, r->after.size + 1, r->after.chars, r->after.size);
+        l->request.after = (struct bytes){.chars = l->after, .size = r->after.size};
     }
     return l;
 }

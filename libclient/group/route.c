@@ -11,26 +11,26 @@
 
 /* ----------------------------------------- the name by which a call is routed */
 
-struct bytes route_path_of(struct wire_text name)
+struct bytes route_path_of(struct bytes name)
 {
     static const char prefix[] = "/ls/";
     const size_t size = sizeof prefix - 1;
-    if (name.size < size || memcmp(name.data, prefix, size) != 0) {
+    if (name.size < size || memcmp(name.chars, prefix, size) != 0) {
         return bytes_of(NULL, 0);
     }
-    struct bytes path = bytes_of(name.data + size, name.size - size);
+    struct bytes path = bytes_of(name.chars + size, name.size - size);
     (void)group_cut(&path, '/');
     return path;
 }
 
-struct bytes group_top_of(struct wire_text name)
+struct bytes group_top_of(struct bytes name)
 {
     return group_top(route_path_of(name));
 }
 
 /* Returns the path by which a transaction is routed: `home` if it is set, and otherwise normally
  * the path of the first operation.  A cell that doesn't store this path answers `moved`. */
-static struct wire_text name_in_txn(const struct wire_request *r)
+static struct bytes name_in_txn(const struct wire_request *r)
 {
     if (r->home.size > 0) {
         return r->home;
@@ -41,10 +41,10 @@ static struct wire_text name_in_txn(const struct wire_request *r)
     return r->otherwise_count > 0 ? r->otherwise[0].name : r->name;
 }
 
-struct wire_text route_name(const struct call *c)
+struct bytes route_name(const struct call *c)
 {
     if (c->fixed_cell) {
-        return (struct wire_text){.data = NULL};
+        return (struct bytes){.chars = NULL};
     }
     return c->request.method == OP_NODE_TXN ? name_in_txn(&c->request) : c->request.name;
 }
@@ -82,7 +82,7 @@ static bool applies(const struct hint *hint, const struct group_map *map, struct
 
 /* `to` must be the client's engine (its connection and queues) for `cell`.  If the group's map
  * doesn't list that cell yet, any engine will do. */
-void route_hint(struct engine *to, struct wire_text name, uint64_t cell)
+void route_hint(struct engine *to, struct bytes name, uint64_t cell)
 {
     const struct bytes top = group_top_of(name);
     const uint64_t hash = group_hash(top);
@@ -112,7 +112,7 @@ static bool is_dead_end(const struct group *g, const struct group_cell *hinted,
     return other == NULL || !engine_is_searching(other);
 }
 
-const struct group_cell *route_cell_of_name(struct group *g, struct wire_text name)
+const struct group_cell *route_cell_of_name(struct group *g, struct bytes name)
 {
     const struct group_map *map = &g->copy->map;
     const struct bytes top = group_top_of(name);
@@ -129,7 +129,7 @@ const struct group_cell *route_cell_of_name(struct group *g, struct wire_text na
     return hinted != NULL ? hinted : placed;
 }
 
-struct engine *group_engine_of_name(struct engine *e, struct wire_text name)
+struct engine *group_engine_of_name(struct engine *e, struct bytes name)
 {
     return group_map_of(e) == NULL
                ? e->entry_engine
@@ -229,9 +229,9 @@ static bool is_leader_write(const struct call *c)
 static void guard_leader_write(struct call *c)
 {
     struct wire_request *r = &c->request;
-    if (is_leader_write(c) && r->guard.name.data == NULL) {
-        r->guard = (struct wire_guard){.name = r->name,
-                                       .mode = WIRE_EXCLUSIVE,
+    if (is_leader_write(c) && r->guard.path.data == NULL) {
+        r->guard = (struct lease_guard){.path = r->name,
+                                       .mode = LEASE_EXCLUSIVE,
                                        .token = r->token != 0 ? r->token : c->lock->token};
     }
 }
@@ -242,7 +242,7 @@ bool route_retry_leader_write(struct call *c, const struct wire_reply *reply)
         c->cancelling || !session_usable(program_session(c->session))) {
         return false;
     }
-    c->request.guard = (struct wire_guard){.name = c->request.name};
+    c->request.guard = (struct lease_guard){.path = c->request.name};
     call_become(c, c->kind, &c->request);
     return true;
 }
@@ -296,7 +296,7 @@ static bool needs_route(struct call *c)
     if (must_stay(c)) {
         return false;
     }
-    const struct wire_text name =
+    const struct bytes name =
         request_needs_twophase(&c->request) ? twophase_call_coordinating_name(c) : route_name(c);
     const struct engine *to = group_engine_of_name(c->engine, name);
     return to != NULL && to != c->engine;

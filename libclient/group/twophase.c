@@ -18,23 +18,23 @@
 
 /* --------------------------------------- the top-level names of a transaction */
 
-static bool have_same_top(struct wire_text a, struct wire_text b)
+static bool have_same_top(struct bytes a, struct bytes b)
 {
     return bytes_equal(group_top_of(a), group_top_of(b));
 }
 
 /* Returns true if no earlier path in the transaction has the same first component as `name`.  `end`
  * is the position of the iterator just after it has yielded `name`. */
-static bool is_first_of_top(const struct wire_request *txn, struct wire_text name, uint32_t end)
+static bool is_first_of_top(const struct wire_request *txn, struct bytes name, uint32_t end)
 {
-    struct wire_text other;
+    struct bytes other;
     uint32_t at = 0;
     while (wire_txn_next_name(txn, &at, &other) && !have_same_top(name, other)) {
     }
     return at == end;
 }
 
-bool request_next_top(const struct wire_request *txn, uint32_t *at, struct wire_text *ret_name)
+bool request_next_top(const struct wire_request *txn, uint32_t *at, struct bytes *ret_name)
 {
     while (wire_txn_next_name(txn, at, ret_name)) {
         if (is_first_of_top(txn, *ret_name, *at)) {
@@ -49,7 +49,7 @@ bool request_needs_twophase(const struct wire_request *r)
     if (r->method != OP_NODE_TXN) {
         return false;
     }
-    struct wire_text first, name;
+    struct bytes first, name;
     uint32_t at = 0;
     if (!wire_txn_next_name(r, &at, &first)) {
         return false;
@@ -66,16 +66,16 @@ bool request_needs_twophase(const struct wire_request *r)
 
 bool request_guard_needs_twophase(const struct wire_request *r)
 {
-    return r->guard.name.data != NULL && !have_same_top(r->name, r->guard.name) &&
+    return r->guard.path.data != NULL && !have_same_top(r->name, r->guard.path) &&
            group_is_sharded(group_top_of(r->name)) &&
-           group_is_sharded(group_top_of(r->guard.name));
+           group_is_sharded(group_top_of(r->guard.path));
 }
 
 /* --------------------------------------------------- choosing the coordinator */
 
-struct wire_text twophase_call_coordinating_name(const struct call *c)
+struct bytes twophase_call_coordinating_name(const struct call *c)
 {
-    struct wire_text chosen = route_name(c), name;
+    struct bytes chosen = route_name(c), name;
     if (group_map_of(c->engine) == NULL) {
         return chosen;
     }
@@ -92,8 +92,8 @@ struct wire_text twophase_call_coordinating_name(const struct call *c)
 
 bool twophase_call_try_next_coordinator(struct call *c)
 {
-    const struct wire_text refused = route_name(c);
-    struct wire_text name;
+    const struct bytes refused = route_name(c);
+    struct bytes name;
     uint32_t at = 0;
     while (request_next_top(&c->request, &at, &name) && !have_same_top(name, refused)) {
     }
@@ -108,9 +108,9 @@ bool twophase_call_try_next_coordinator(struct call *c)
 
 /* Returns whether a write's guard (its condition that a lock is held) requires the caller's own
  * session to be the holder, as opposed to naming a fencing token. */
-static bool is_own_lock(const struct wire_guard *guard)
+static bool is_own_lock(const struct lease_guard *guard)
 {
-    return guard->name.data != NULL && guard->token == 0;
+    return guard->path.data != NULL && guard->token == 0;
 }
 
 static bool depend_on_session(const struct wire_request *operations, uint32_t count)
@@ -140,7 +140,7 @@ static bool needs_sessions(const struct wire_request *txn)
  * the coordinator may know better than the client which cell stores a name. */
 void twophase_call_add_sessions(struct call *c)
 {
-    static_assert((int)GROUP_CELLS_MAX <= (int)WIRE_PARTNERS_MAX, "one session per cell");
+    static_assert((int)GROUP_CELLS_MAX <= (int)GROUP_CELLS_MAX, "one session per cell");
     struct wire_partner *partners = c->engine->group->txn_sessions;
     uint32_t count = 0;
     if (c->session == NULL || !(deletion_may_end_locks(c) || needs_sessions(&c->request))) {
@@ -153,7 +153,7 @@ void twophase_call_add_sessions(struct call *c)
             partners[count++] = (struct wire_partner){
                 .cell = cell->id,
                 .session = cs->id,
-                .secret = {.data = cs->secret, .size = sizeof cs->secret}};
+                .secret = {.chars = cs->secret, .size = sizeof cs->secret}};
         }
     }
     c->request.partners = partners;
@@ -290,32 +290,31 @@ static void on_write_succeeded(struct call *c, uint64_t now_ms, const struct wir
 /* Removes the prefix "then[0], NAME: " from a transaction's error message, because the program
  * requested a single write and knows of no transaction.  NAME may have any "/ls/<cell>/"
  * prefix. */
-static struct wire_text without_operation_prefix(struct wire_text message,
-                                                 struct wire_text name)
+static struct bytes without_operation_prefix(struct bytes message,
+                                                 struct bytes name)
 {
     static const char prefix[] = "then[0], ";
     const size_t size = sizeof prefix - 1;
-    if (message.size < size || memcmp(message.data, prefix, size) != 0) {
+    if (message.size < size || memcmp(message.chars, prefix, size) != 0) {
         return message;
     }
     const struct bytes rest = route_path_of(
-        (struct wire_text){.data = message.data + size, .size = message.size - size});
+        (struct bytes){.chars = message.chars + size, .size = message.size - size});
     const struct bytes path = route_path_of(name);
     if (rest.size < path.size + 2 || memcmp(rest.data, path.data, path.size) != 0 ||
         memcmp(rest.data + path.size, ": ", 2) != 0) {
         return message;
     }
-    return (struct wire_text){.data = (const char *)rest.data + path.size + 2,
-                              .size = rest.size - path.size - 2};
+    return bytes_of(rest.data + path.size + 2, rest.size - path.size - 2);
 }
 
 static void on_write_failed(struct call *c, uint64_t now_ms, enum lockd_rc rc,
                             const struct wire_reply *reply)
 {
     struct wire_reply plain = *reply;
-    plain.refused_part = (struct wire_text){.data = NULL};
+    plain.refused_part = (struct bytes){.chars = NULL};
     plain.message = without_operation_prefix(
-        reply->message, rc == LOCKD_E_NOT_HELD ? c->wrapped->guard.name : c->wrapped->name);
+        reply->message, rc == LOCKD_E_NOT_HELD ? c->wrapped->guard.path : c->wrapped->name);
     call_end_with(c, now_ms, rc, &plain);
 }
 

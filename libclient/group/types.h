@@ -123,7 +123,7 @@ struct cell_session {
     uint64_t quiet_until_ms;
     /* The request numbers that commands must not acknowledge yet, or {0, 0}, and the number of
      * pending cancellations that must be answered first.  See late_copy.c. */
-    struct wire_range withheld;
+    struct lease_range withheld;
     size_t cancellations;
     /* The pending session.bind request, or NULL.  It tells the cell which session inherits this
      * session's locks if they migrate. */
@@ -273,7 +273,7 @@ size_t group_sessions_count(const struct engine *entry_engine);
 /* Marks a group session as dirty, so that the next group_update() updates it. */
 void group_session_set_dirty(struct lockd_session *s);
 /* Returns the per-cell session whose cache may contain the name, or NULL if there is none. */
-struct lockd_session *group_session_cache_of(struct lockd_session *s, struct wire_text name);
+struct lockd_session *group_session_cache_of(struct lockd_session *s, struct bytes name);
 /* Returns the time at which the group session's cached data stops being valid.  That is when the
  * first of these leases ends: the group session's own, or that of a per-cell session whose cache
  * isn't empty. */

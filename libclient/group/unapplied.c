@@ -91,7 +91,7 @@ static struct lockd_session *group_session_of(const struct call *c)
     return c->session == NULL ? NULL : program_session(c->session);
 }
 
-static struct key key_of(const struct lockd_session *session, struct wire_text name)
+static struct key key_of(const struct lockd_session *session, struct bytes name)
 {
     return (struct key){.top_hash = group_hash(group_top_of(name)), .session = session};
 }
@@ -103,7 +103,7 @@ static struct unapplied_record *find(const struct group *g, struct key key)
 
 /* Records that the session has committed a write to `name`, which the cell may not have applied
  * yet.  Returns false if there are too many records, or if out of memory. */
-static bool add(struct group *g, struct lockd_session *session, struct wire_text name)
+static bool add(struct group *g, struct lockd_session *session, struct bytes name)
 {
     struct hash_table *records = &g->unapplied.records;
     if (records->buckets == 0) {
@@ -120,7 +120,7 @@ static bool add(struct group *g, struct lockd_session *session, struct wire_text
     r->top_hash = key_of(session, name).top_hash;
     r->session = session;
     r->size = name.size;
-    memcpy(r->name, name.data, name.size);
+    memcpy(r->name, name.chars, name.size);
     list_push_back(&g->unapplied.idle, &r->at);
     hash_table_add(records, &r->link, r->top_hash);
     return true;
@@ -128,9 +128,9 @@ static bool add(struct group *g, struct lockd_session *session, struct wire_text
 
 /* Makes a record also cover a write to `name`, by shortening the record's name to the common
  * ancestor of both. */
-static void widen(struct unapplied_record *r, struct wire_text name)
+static void widen(struct unapplied_record *r, struct bytes name)
 {
-    struct bytes own = route_path_of((struct wire_text){.data = r->name, .size = r->size});
+    struct bytes own = route_path_of((struct bytes){.chars = r->name, .size = r->size});
     struct bytes other = route_path_of(name);
     while (own.size > 0) {
         const struct bytes component = group_cut(&own, '/');
@@ -190,7 +190,7 @@ static void begin_barrier(struct unapplied_record *r, uint64_t now_ms)
         return;
     }
     struct wire_request request = request_for(OP_NODE_STAT, /* name= */ NULL);
-    request.name = (struct wire_text){.data = r->name, .size = r->size};
+    request.name = (struct bytes){.chars = r->name, .size = r->size};
     r->barrier = call_new(r->group->entry_engine, &barrier_kind, /* session= */ NULL, &request,
                           /* answer= */ NULL);
     if (r->barrier != NULL) {
@@ -215,16 +215,16 @@ void unapplied_on_stall(const struct call *c)
 /* Returns the name of the node that an operation writes.  If the cell appends a sequence number to
  * the name, the request has only a prefix of it.  In that case, returns the name of the parent
  * directory. */
-static struct wire_text written_name(const struct wire_request *operation)
+static struct bytes written_name(const struct wire_request *operation)
 {
-    struct wire_text name = operation->name;
+    struct bytes name = operation->name;
     if (operation->sequential) {
         const char *top = (const char *)group_top_of(name).data;
         size_t size = name.size;
-        while (name.data + size > top && name.data[size - 1] != '/') {
+        while (name.chars + size > top && name.chars[size - 1] != '/') {
             size--;
         }
-        name.size = name.data + size > top ? size - 1 : name.size;
+        name.size = name.chars + size > top ? size - 1 : name.size;
     }
     return name;
 }
@@ -235,7 +235,7 @@ static struct wire_text written_name(const struct wire_request *operation)
  * its operations.  `session` is the group session whose later commands must wait until the
  * transaction is applied, or NULL if no commands must wait. */
 static void note(const struct call *c, uint64_t now_ms, struct lockd_session *session,
-                 struct wire_text name)
+                 struct bytes name)
 {
     struct group *g = c->engine->group;
     const struct bytes top = group_top_of(name);
@@ -262,7 +262,7 @@ void unapplied_note(const struct call *c, uint64_t now_ms,
              written_name(&operations[i]));
     }
     for (uint32_t i = 0; i < c->request.conditions_count; i++) {
-        note(c, now_ms, /* session= */ NULL, c->request.conditions[i].name);
+        note(c, now_ms, /* session= */ NULL, c->request.conditions[i].path);
     }
 }
 

@@ -37,7 +37,7 @@ static void hand_over(struct lockd_watch *w, struct engine *to)
 
 void watch_route(struct lockd_watch *w)
 {
-    const struct wire_text name = {.data = w->name, .size = strlen(w->name)};
+    const struct bytes name = {.chars = w->name, .size = strlen(w->name)};
     hand_over(w, group_engine_of_name(w->engine, name));
 }
 

@@ -181,14 +181,14 @@ static struct audit_entry entry_of(const struct request *r)
     return (struct audit_entry){
         .principal = r->text,
         .method = (enum operation)r->method,
-        .name = wire_text_of(name, r->name_size),
+        .name = bytes_of(name, r->name_size),
         .session = r->session,
-        .mode = (enum wire_mode)r->mode,
+        .mode = (enum lease_mode)r->mode,
         .scope = (enum wire_scope)r->scope,
         .token = r->token,
         .if_generation = r->if_generation,
         .if_instance = r->if_instance,
-        .details = wire_text_of(name + r->name_size, r->details_size),
+        .details = bytes_of(name + r->name_size, r->details_size),
     };
 }
 
@@ -217,13 +217,13 @@ static void write_line(struct audit *a, const struct audited_client *from,
 
 /* ------------------------------------------------------------- transactions */
 
-static void add_element(struct audit *a, struct element element, struct wire_text name)
+static void add_element(struct audit *a, struct element element, struct bytes name)
 {
     name.size = wire_clip(name, AUDIT_NAME_MAX);
     element.name_size = (uint16_t)name.size;
     element.details_size = (uint16_t)a->details.size;
     wire_append(&a->elements, &element, sizeof element);
-    wire_append(&a->elements, name.data, name.size);
+    wire_append(&a->elements, name.chars, name.size);
     wire_append(&a->elements, a->details.data, a->details.size);
     a->details.size = 0;
 }
@@ -247,14 +247,14 @@ static void add_operations(struct audit *a, uint8_t section, const struct wire_r
 static void add_elements(struct audit *a, const struct wire_request *txn)
 {
     for (uint32_t i = 0; i < txn->conditions_count; i++) {
-        const struct wire_condition *c = &txn->conditions[i];
+        const struct lease_condition *c = &txn->conditions[i];
         audit_print_guard(&a->details, a->cell, &c->guard);
         add_element(a,
                     (struct element){.section = IF,
                                      .index = (uint8_t)i,
-                                     .if_generation = WIRE_ANY,
-                                     .if_instance = WIRE_ANY},
-                    c->name);
+                                     .if_generation = LEASE_ANY,
+                                     .if_instance = LEASE_ANY},
+                    c->path);
     }
     add_operations(a, THEN, txn->then, txn->then_count);
     add_operations(a, ELSE, txn->otherwise, txn->otherwise_count);
@@ -284,7 +284,7 @@ static bool is_element_logged(const struct audit *a, const struct element *eleme
 static void write_txn(struct audit *a, const struct audited_client *from, const struct request *r,
                       const struct audit_entry *whole, const struct wire_reply *reply)
 {
-    const char *at = whole->details.data + whole->details.size;
+    const char *at = whole->details.chars + whole->details.size;
     const char *const end = at + r->elements_size;
     bool written = false;
     while (at < end) {
@@ -292,8 +292,8 @@ static void write_txn(struct audit *a, const struct audited_client *from, const 
         memcpy(&element, at, sizeof element);
         at += sizeof element;
         struct audit_entry entry = *whole;
-        entry.name = wire_text_of(at, element.name_size);
-        entry.details = wire_text_of(at + element.name_size, element.details_size);
+        entry.name = bytes_of(at, element.name_size);
+        entry.details = bytes_of(at + element.name_size, element.details_size);
         at += element.name_size + element.details_size;
         entry.section = section_names[element.section];
         entry.index = element.index;
@@ -424,7 +424,7 @@ static struct request *remember(struct audit *a, struct audited_client *c, uint6
 {
     const bool has_mode =
         request->method == OP_LOCK_ACQUIRE || request->method == OP_LOCK_CHECK;
-    const struct wire_text name = watch == NULL ? request->name : watch->name;
+    const struct bytes name = watch == NULL ? request->name : watch->name;
     const size_t name_size = wire_clip(name, AUDIT_NAME_MAX);
     const size_t principal_size = strlen(principal) + 1;
     const size_t size =
@@ -441,7 +441,7 @@ static struct request *remember(struct audit *a, struct audited_client *c, uint6
         .if_generation = request->if_generation,
         .if_instance = request->if_instance,
         .method = (uint8_t)request->method,
-        .mode = (uint8_t)(has_mode ? request->mode : WIRE_MODE_NONE),
+        .mode = (uint8_t)(has_mode ? request->mode : LEASE_MODE_NONE),
         .scope = (uint8_t)(watch == NULL ? WIRE_NO_SCOPE : watch->scope),
         .principal_size = (uint16_t)principal_size,
         .name_size = (uint16_t)name_size,
@@ -449,7 +449,7 @@ static struct request *remember(struct audit *a, struct audited_client *c, uint6
         .elements_size = (uint32_t)a->elements.size,
     };
     char *end = append(r->text, principal, principal_size);
-    end = append(end, name.data, name_size);
+    end = append(end, name.chars, name_size);
     end = append(end, a->details.data, a->details.size);
     append(end, a->elements.data, a->elements.size);
     if (!add_to(&a->requests, &r->link, hash_request)) {
@@ -603,8 +603,8 @@ void audit_refused(struct audit *a, uint64_t client, const char *principal,
                    &(struct audit_entry){.principal = principal,
                                          .method = method,
                                          .result = wire_error_name(error),
-                                         .if_generation = WIRE_ANY,
-                                         .if_instance = WIRE_ANY});
+                                         .if_generation = LEASE_ANY,
+                                         .if_instance = LEASE_ANY});
     }
 }
 

@@ -14,23 +14,23 @@
 
 /* Each node has one name in the log, so that a search for it finds everything.  A name that is
  * longer than any valid one is cut off. */
-static struct wire_text only_name(const char *cell, struct wire_text name, bool any_cell,
+static struct bytes only_name(const char *cell, struct bytes name, bool any_cell,
                                   char ret_name[AUDIT_NAME_MAX])
 {
     static const char names[] = "/ls/";
     const size_t head = sizeof names - 1;
-    const bool is_full = name.size > head && memcmp(name.data, names, head) == 0;
+    const bool is_full = name.size > head && memcmp(name.chars, names, head) == 0;
     const struct bytes alias =
-        group_top(is_full ? bytes_of(name.data + head, name.size - head) : bytes_of(NULL, 0));
+        group_top(is_full ? bytes_of(name.chars + head, name.size - head) : bytes_of(NULL, 0));
     if (alias.size > 0 && (any_cell || group_is_word(alias, "local"))) {
         const size_t cell_size = strlen(cell);
-        const struct wire_text path =
-            wire_text_of(name.data + head + alias.size, name.size - head - alias.size);
+        const struct bytes path =
+            bytes_of(name.chars + head + alias.size, name.size - head - alias.size);
         const size_t path_size = wire_clip(path, AUDIT_NAME_MAX - head - cell_size);
         memcpy(ret_name, names, head);
         memcpy(ret_name + head, cell, cell_size);
-        memcpy(ret_name + head + cell_size, path.data, path_size);
-        name = wire_text_of(ret_name, head + cell_size + path_size);
+        memcpy(ret_name + head + cell_size, path.chars, path_size);
+        name = bytes_of(ret_name, head + cell_size + path_size);
     }
     name.size = wire_clip(name, AUDIT_NAME_MAX);
     return name;
@@ -81,7 +81,7 @@ void audit_print(struct wire_buffer *b, const char *cell, const struct audit_ent
     if (e->session != 0) {
         print_session(b, e->session);
     }
-    if (e->mode != WIRE_MODE_NONE) {
+    if (e->mode != LEASE_MODE_NONE) {
         PUT_STRING(b, "mode", wire_word(wire_mode_name(e->mode)));
     }
     if (e->scope != WIRE_NO_SCOPE) {
@@ -96,10 +96,10 @@ void audit_print(struct wire_buffer *b, const char *cell, const struct audit_ent
     if (e->zxid != 0) {
         PUT_NUMBER(b, "zxid", e->zxid);
     }
-    if (e->if_generation != WIRE_ANY) {
+    if (e->if_generation != LEASE_ANY) {
         PUT_NUMBER(b, "if_generation", e->if_generation);
     }
-    if (e->if_instance != WIRE_ANY) {
+    if (e->if_instance != LEASE_ANY) {
         PUT_NUMBER(b, "if_instance", e->if_instance);
     }
     if (e->section != NULL) {
@@ -109,7 +109,7 @@ void audit_print(struct wire_buffer *b, const char *cell, const struct audit_ent
     if (e->op != OP_NONE) {
         PUT_STRING(b, "op", wire_word(operation_name(e->op) + sizeof "node." - 1));
     }
-    wire_append(b, e->details.data, e->details.size);
+    wire_append(b, e->details.chars, e->details.size);
     if (e->verdict != NULL) {
         PUT_STRING(b, "verdict", wire_word(e->verdict));
     }
@@ -119,7 +119,7 @@ void audit_print(struct wire_buffer *b, const char *cell, const struct audit_ent
     WIRE_PUT(b, "}\n");
 }
 
-static void print_acl(struct wire_buffer *b, const struct wire_text acl[WIRE_RIGHTS])
+static void print_acl(struct wire_buffer *b, const struct bytes acl[LEASE_RIGHTS])
 {
     if (acl[0].data != NULL) {
         PUT_STRING(b, "read", acl[0]);
@@ -132,22 +132,22 @@ static void print_acl(struct wire_buffer *b, const struct wire_text acl[WIRE_RIG
     }
 }
 
-void audit_print_guard(struct wire_buffer *b, const char *cell, const struct wire_guard *guard)
+void audit_print_guard(struct wire_buffer *b, const char *cell, const struct lease_guard *guard)
 {
     char name[AUDIT_NAME_MAX], sequencer[AUDIT_NAME_MAX + 64];
-    if (guard->name.data == NULL) {
+    if (guard->path.data == NULL) {
         return;
     }
-    const struct wire_text lock = only_name(cell, guard->name, /* any_cell= */ false, name);
+    const struct bytes lock = only_name(cell, guard->path, /* any_cell= */ false, name);
     if (guard->token == 0) {
         PUT_STRING(b, "if_lock", lock);
         return;
     }
     const int size =
-        snprintf(sequencer, sizeof sequencer, "%.*s:%s:%llu", (int)lock.size, lock.data,
+        snprintf(sequencer, sizeof sequencer, "%.*s:%s:%llu", (int)lock.size, lock.chars,
                  wire_mode_name(guard->mode), (unsigned long long)guard->token);
     assert(size > 0 && (size_t)size < sizeof sequencer);
-    PUT_STRING(b, "if_held", wire_text_of(sequencer, (size_t)size));
+    PUT_STRING(b, "if_held", bytes_of(sequencer, (size_t)size));
 }
 
 static void print_quota(struct wire_buffer *b, const struct wire_request *request)
@@ -155,26 +155,26 @@ static void print_quota(struct wire_buffer *b, const struct wire_request *reques
     if (request->principal.size > 0) {
         PUT_STRING(b, "owner", request->principal);
     }
-    if (request->quota_nodes != WIRE_ANY) {
+    if (request->quota_nodes != LEASE_ANY) {
         PUT_NUMBER(b, "nodes", request->quota_nodes);
     }
-    if (request->quota_bytes != WIRE_ANY) {
+    if (request->quota_bytes != LEASE_ANY) {
         PUT_NUMBER(b, "bytes", request->quota_bytes);
     }
 }
 
 /* The rest of an order may contain the secret of a ticket, or the contents of files. */
-static void print_order(struct wire_buffer *b, const char *cell, struct wire_text encoded)
+static void print_order(struct wire_buffer *b, const char *cell, struct bytes encoded)
 {
     struct group_order order;
-    if (!group_order_decode(bytes_of(encoded.data, encoded.size), &order)) {
+    if (!group_order_decode(encoded, &order)) {
         return;
     }
     PUT_STRING(b, "step", wire_word(group_step_text(order.step)));
-    const struct wire_text top = wire_text_of((const char *)order.name.data, order.name.size);
+    const struct bytes top = order.name;
     if (top.size > 0 && wire_is_text(top)) {
         char name[AUDIT_NAME_MAX];
-        snprintf(name, sizeof name, "/ls/%s/%.*s", cell, (int)top.size, top.data);
+        snprintf(name, sizeof name, "/ls/%s/%.*s", cell, (int)top.size, top.chars);
         PUT_STRING(b, "name", wire_word(name));
     }
 }
@@ -184,22 +184,22 @@ static void print_znode_order(struct wire_buffer *b, const struct wire_request *
 {
     static const char *const steps[] = {
         [ZNODE_IMPORT_BEGIN] = "begin", [ZNODE_IMPORT_ADD] = "add", [ZNODE_IMPORT_END] = "end"};
-    const struct bytes encoded = bytes_of(request->content.data, request->content.size);
+    const struct bytes encoded = request->content;
     struct znode_query query;
     if (request->method == OP_ZNODE_ORDER && znode_order_is_import(encoded)) {
         PUT_STRING(b, "step", wire_word(steps[encoded.data[0]]));
     } else if (request->method == OP_ZNODE_QUERY && znode_query_decode(encoded, &query) &&
                zk_path_valid(query.path)) {
-        struct wire_text path = wire_text_of((const char *)query.path.data, query.path.size);
+        struct bytes path = query.path;
         path.size = wire_clip(path, LEASE_PATH_MAX);
         PUT_STRING(b, "path", path);
     }
 }
 
-const char *audit_verdict(struct wire_text report)
+const char *audit_verdict(struct bytes report)
 {
     struct group_report decoded;
-    return group_report_decode(bytes_of(report.data, report.size), &decoded) &&
+    return group_report_decode(report, &decoded) &&
                    decoded.verdict != GROUP_DONE
                ? group_verdict_text(decoded.verdict)
                : NULL;
@@ -210,7 +210,7 @@ void audit_print_details(struct wire_buffer *b, const char *cell,
 {
     audit_print_guard(b, cell, &request->guard);
     if (request->ttl_ms != 0) {
-        PUT_NUMBER(b, "ttl_ms", request->ttl_ms == WIRE_NO_TTL ? 0 : request->ttl_ms);
+        PUT_NUMBER(b, "ttl_ms", request->ttl_ms == LEASE_TTL_NONE ? 0 : request->ttl_ms);
     }
     if (request->places != 0) {
         PUT_NUMBER(b, "places", request->places);

@@ -21,18 +21,18 @@ enum {
     AUDIT_PATH_MAX = 64 * 1024, /* Of a znode.  Its line may be longer by six times the path. */
 };
 
-/* What is "" or 0, and conditions that are WIRE_ANY, are not printed. */
+/* What is "" or 0, and conditions that are LEASE_ANY, are not printed. */
 struct audit_entry {
     const char *time;
     uint64_t replica;
     uint64_t via; /* The replica that forwards the client. */
     const char *from, *principal;
     enum operation method;
-    struct wire_text name; /* As the client wrote it. */
+    struct bytes name; /* As the client wrote it. */
     bool any_cell;         /* Its cell is replaced even if it isn't "local", as in a group. */
     const char *result;    /* "ok", or the name of an error. */
     uint64_t session;      /* Its public id. */
-    enum wire_mode mode;
+    enum lease_mode mode;
     enum wire_scope scope; /* Of a watch. */
     uint64_t token, revision;
     uint64_t if_generation, if_instance;
@@ -44,9 +44,9 @@ struct audit_entry {
     /* For a ZooKeeper client: the request's type, the type of a multi's operation at `index`,
      * the znode, and the zxid of the reply. */
     const char *zk_method, *zk_op; /* NULL: none. */
-    struct wire_text path;
+    struct bytes path;
     uint64_t zxid;
-    struct wire_text details; /* From audit_print_details(). */
+    struct bytes details; /* From audit_print_details(). */
     const char *verdict;      /* GROUP_ORDER: why the cell didn't execute it; NULL: it did. */
     uint64_t dropped;         /* So many lines are missing before this one. */
 };
@@ -60,9 +60,9 @@ void audit_print_details(struct wire_buffer *b, const char *cell,
                          const struct wire_request *request);
 
 /* Prints the details of a transaction's condition on a lock. */
-void audit_print_guard(struct wire_buffer *b, const char *cell, const struct wire_guard *guard);
+void audit_print_guard(struct wire_buffer *b, const char *cell, const struct lease_guard *guard);
 
 /* For `verdict` of an entry. */
-const char *audit_verdict(struct wire_text report);
+const char *audit_verdict(struct bytes report);
 
 #endif

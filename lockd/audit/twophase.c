@@ -23,11 +23,6 @@ static enum operation method_of(const struct lease_command *operation)
                                                   : OP_NODE_GET;
 }
 
-static struct wire_text text_of(struct bytes bytes)
-{
-    return wire_text_of((const char *)bytes.data, bytes.size);
-}
-
 static void write_operation(struct audit *a, uint64_t client, struct audit_entry entry,
                             const char *sender, struct bytes coordinator,
                             const struct lease_command *operation)
@@ -36,10 +31,10 @@ static void write_operation(struct audit *a, uint64_t client, struct audit_entry
     struct wire_buffer details = {.data = NULL};
     struct wire_request request = {.method = method_of(operation), .parents = operation->parents};
     for (size_t i = 0; i < LEASE_RIGHTS; i++) {
-        request.acl[i] = text_of(operation->acl[i]);
+        request.acl[i] = operation->acl[i];
     }
     audit_print_details(&details, /* cell= */ "", &request);
-    PUT_STRING(&details, "home", text_of(coordinator));
+    PUT_STRING(&details, "home", coordinator);
     PUT_STRING(&details, "sender", wire_word(sender));
     snprintf(name, sizeof name, "/ls/local/%.*s", (int)operation->path.size,
              (const char *)operation->path.data);
@@ -47,7 +42,7 @@ static void write_operation(struct audit *a, uint64_t client, struct audit_entry
     entry.op = request.method;
     entry.if_generation = operation->if_generation;
     entry.if_instance = operation->if_instance;
-    entry.details = wire_text_of(details.data, details.failed ? 0 : details.size);
+    entry.details = bytes_of(details.data, details.failed ? 0 : details.size);
     audit_write(a, client, &entry);
     wire_buffer_free(&details);
 }

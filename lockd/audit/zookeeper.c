@@ -21,12 +21,12 @@ struct operation_head {
 
 static void add_operation(struct wire_buffer *b, const struct zk_request *q, uint64_t resumed)
 {
-    const struct wire_text path = wire_text_of((const char *)q->path.data, q->path.size);
+    const struct bytes path = q->path;
     /* A client might mistake its password for the scheme. */
     const size_t size = q->type == ZK_AUTH ? 0 : wire_clip(path, AUDIT_PATH_MAX);
     const struct operation_head head = {q->type, (uint32_t)size, resumed};
     wire_append(b, &head, sizeof head);
-    wire_append(b, path.data, size);
+    wire_append(b, path.chars, size);
 }
 
 bool audit_zk_summarize(struct wire_buffer *b, struct bytes packet, bool is_handshake)
@@ -52,23 +52,23 @@ bool audit_zk_summarize(struct wire_buffer *b, struct bytes packet, bool is_hand
 
 /* ------------------------------------------------------------------- lines */
 
-static struct operation_head read_operation(struct reader *summary, struct wire_text *ret_path)
+static struct operation_head read_operation(struct reader *summary, struct bytes *ret_path)
 {
     struct operation_head head;
     const uint8_t *stored = read_raw(summary, sizeof head);
     assert(stored != NULL);
     memcpy(&head, stored, sizeof head);
-    *ret_path = wire_text_of((const char *)read_raw(summary, head.path_size), head.path_size);
+    *ret_path = bytes_of((const char *)read_raw(summary, head.path_size), head.path_size);
     return head;
 }
 
 /* Reads the results of a successful operation.  Those of a create replace the path, which then has
  * its number. */
-static void read_results(struct reader *r, int32_t type, struct wire_text *path)
+static void read_results(struct reader *r, int32_t type, struct bytes *path)
 {
     if (zk_is(type, ZK_CREATES)) {
         const struct bytes created = zk_read_string(r);
-        *path = wire_text_of((const char *)created.data, created.size);
+        *path = created;
     }
     uint32_t strings = type == ZK_GET_CHILDREN ? zk_read_count(r) : type == ZK_GET_DATA;
     for (; strings > 0 && !r->failed; strings--) {
@@ -113,8 +113,8 @@ void audit_zk_write(const struct audit_zk_output *out, struct bytes summary,
         .principal = CONFIG_ZOOKEEPER_PRINCIPAL,
         .result = reply == NULL ? "disconnected" : zk_error_name(reply->error),
         .zxid = reply == NULL ? 0 : (uint64_t)reply->zxid,
-        .if_generation = WIRE_ANY,
-        .if_instance = WIRE_ANY,
+        .if_generation = LEASE_ANY,
+        .if_instance = LEASE_ANY,
     };
     const struct operation_head request = read_operation(&operations, &entry.path);
     const bool changes = zk_is(request.type, ZK_WRITES) || request.type == ZK_CONNECT ||

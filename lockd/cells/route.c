@@ -388,7 +388,8 @@ static enum lockd_rc call_engine(struct route *r, struct wire_request request, u
     question->tag = (uint32_t)tag;
     list_push_back(&r->raw_questions, &question->at);
     if (request.content.size > 0) {
-        request.content.data = memcpy(question->order, request.content.data, request.content.size);
+        request.content.chars =
+            memcpy(question->order, request.content.chars, request.content.size);
     }
     const enum lockd_rc rc = engine_send(r->engine, driver_now_ms(), &request, ROUTE_MESSAGE_MS,
                                          /* done= */ NULL, question);
@@ -424,9 +425,9 @@ void route_send(struct route *r, uint64_t now_ms, struct bytes message)
     const struct wire_request request = {
         .method = OP_GROUP_RELAY,
         .has_content = true,
-        .content = {.data = (const char *)message.data, .size = message.size},
-        .if_generation = WIRE_ANY,
-        .if_instance = WIRE_ANY,
+        .content = message,
+        .if_generation = LEASE_ANY,
+        .if_instance = LEASE_ANY,
     };
     call(r, now_ms, &request, message.size);
 }
@@ -435,15 +436,14 @@ void route_ask(struct route *r, uint64_t now_ms, const struct route_question *qu
 {
     static const char map[] = "/ls/local/" GROUP_FILE;
     struct wire_request request = {
-        .method = question->method, .if_generation = WIRE_ANY, .if_instance = WIRE_ANY};
+        .method = question->method, .if_generation = LEASE_ANY, .if_instance = LEASE_ANY};
     if (question->method == OP_NODE_GET) {
-        request.name = (struct wire_text){.data = map, .size = sizeof map - 1};
+        request.name = (struct bytes){.chars = map, .size = sizeof map - 1};
         request.level = WIRE_STALE;
         request.max_age_ms = question->max_age_ms;
     } else if (question->method != OP_CELL_STATUS) {
         request.has_content = true;
-        request.content = (struct wire_text){.data = (const char *)question->order.data,
-                                             .size = question->order.size};
+        request.content = question->order;
     }
     call(r, now_ms, &request, question->tag);
 }

@@ -34,9 +34,9 @@ static void walk_bytes(const struct walk *w, void *pointer, size_t size)
     }
 }
 
-static void walk_text(const struct walk *w, const struct wire_text *text)
+static void walk_text(const struct walk *w, const struct bytes *text)
 {
-    walk_bytes(w, (void *)&text->data, text->size);
+    walk_bytes(w, (void *)&text->chars, text->size);
 }
 
 static void walk_table(const struct walk *w, const struct wire_table *table, const void *record);
@@ -153,7 +153,7 @@ void message_pack_request(struct channel *to, const struct wire_request *request
 void message_unpack_request(struct batch *from, struct wire_request *ret_request)
 {
     take_struct(from, ret_request, sizeof *ret_request);
-    ret_request->id = (struct wire_text){.data = NULL};
+    ret_request->id = (struct bytes){.chars = NULL};
     walk_table(&(struct walk){.from = from}, wire_method_params(ret_request->method), ret_request);
 }
 

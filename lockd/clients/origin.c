@@ -68,11 +68,11 @@ static bool read_word(struct reader *r, char *ret_text, size_t size)
     return true;
 }
 
-bool origin_parse(struct wire_text line, uint8_t *scratch, struct origin *ret_origin)
+bool origin_parse(struct bytes line, uint8_t *scratch, struct origin *ret_origin)
 {
     struct origin o = {.from = 0};
     struct reader r = reader_over(bytes_of(scratch, line.size / 2));
-    if (line.size % 2 != 0 || !hex_decode(line.data, line.size / 2, scratch) ||
+    if (line.size % 2 != 0 || !hex_decode(line.chars, line.size / 2, scratch) ||
         read_u8(&r) != VERSION) {
         return false;
     }

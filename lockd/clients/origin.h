@@ -45,7 +45,7 @@ void origin_print(const struct origin *origin, struct wire_buffer *out);
 
 /* `line` has no newline.  `ret_origin` borrows from `scratch`, which must have room for half of
  * the line.  False: the line isn't an origin. */
-bool origin_parse(struct wire_text line, uint8_t *scratch, struct origin *ret_origin);
+bool origin_parse(struct bytes line, uint8_t *scratch, struct origin *ret_origin);
 
 /* Does a member of the cell send this origin, to this replica? */
 bool origin_is_from_member(const struct origin *origin, paxos_id self,

@@ -271,7 +271,7 @@ static uint64_t amount_in_all(const struct clients *all, const struct share *use
 
 struct wire_budget clients_budget(const struct clients *all)
 {
-    struct wire_budget row = {.budget = service_wire_text(text("connections")),
+    struct wire_budget row = {.budget = text("connections"),
                               .used = clients_links(all),
                               .limit = clients_max(all)};
     for (uint32_t i = 0; i < all->workers_count; i++) {
@@ -279,8 +279,8 @@ struct wire_budget clients_budget(const struct clients *all)
         row.used += all->workers[i].shares.whole.amount;
         if (user != NULL && amount_in_all(all, user) > row.user_amount) {
             row.user_amount = amount_in_all(all, user);
-            row.user = service_wire_text(share_name(user));
-            row.host = service_wire_text(share_name(share_part(user, 0)));
+            row.user = share_name(user);
+            row.host = share_name(share_part(user, 0));
         }
     }
     return row;
@@ -288,15 +288,15 @@ struct wire_budget clients_budget(const struct clients *all)
 
 bool clients_buffers_budget(const struct clients *all, struct wire_budget *ret_row)
 {
-    *ret_row = (struct wire_budget){.budget = service_wire_text(text("buffer_bytes"))};
+    *ret_row = (struct wire_budget){.budget = text("buffer_bytes")};
     for (uint32_t i = 0; i < all->workers_count; i++) {
         const struct conn_buffers *use = &all->workers[i].buffers;
         const struct place *p = use->used > ret_row->used ? find_place(all, use->client) : NULL;
         if (p != NULL) {
             ret_row->used = use->used;
             ret_row->limit = use->limit;
-            ret_row->user = service_wire_text(text(clients_principal(all, p->client)));
-            ret_row->host = service_wire_text(text(p->host));
+            ret_row->user = text(clients_principal(all, p->client));
+            ret_row->host = text(p->host);
             ret_row->user_amount = use->user_bytes;
         }
     }

@@ -71,7 +71,7 @@ static bool grow(struct tags *t)
     return true;
 }
 
-uint32_t tags_take(struct tags *t, struct tag_list *list, uint64_t client, struct wire_text id,
+uint32_t tags_take(struct tags *t, struct tag_list *list, uint64_t client, struct bytes id,
                    enum tag_kind kind, uint32_t command_bytes)
 {
     assert(client != 0);
@@ -87,7 +87,7 @@ uint32_t tags_take(struct tags *t, struct tag_list *list, uint64_t client, struc
     slot->size = (uint16_t)id.size;
     slot->kind = (uint8_t)kind;
     slot->command_bytes = kind == TAG_PATIENT ? 0 : command_bytes;
-    memcpy(slot->id, id.data, id.size);
+    memcpy(slot->id, id.chars, id.size);
 
     slot->previous = 0;
     slot->next = list->first;
@@ -102,7 +102,7 @@ uint32_t tags_take(struct tags *t, struct tag_list *list, uint64_t client, struc
     return tag;
 }
 
-bool tags_find(const struct tags *t, uint64_t tag, uint64_t client, struct wire_text *ret_id)
+bool tags_find(const struct tags *t, uint64_t tag, uint64_t client, struct bytes *ret_id)
 {
     if (tag == 0 || tag >= (uint64_t)t->chunks_count * CHUNK) {
         return false;
@@ -111,7 +111,7 @@ bool tags_find(const struct tags *t, uint64_t tag, uint64_t client, struct wire_
     if (slot->client != client) {
         return false;
     }
-    *ret_id = (struct wire_text){.data = slot->id, .size = slot->size};
+    *ret_id = (struct bytes){.chars = slot->id, .size = slot->size};
     return true;
 }
 

@@ -35,12 +35,12 @@ void tags_free(struct tags *t);
 
 /* Stores a copy of `id` for `client`, and returns its tag.  `command_bytes` is the size of the
  * request if it is a command, else 0.  Returns 0 if there is no memory. */
-uint32_t tags_take(struct tags *t, struct tag_list *list, uint64_t client, struct wire_text id,
+uint32_t tags_take(struct tags *t, struct tag_list *list, uint64_t client, struct bytes id,
                    enum tag_kind kind, uint32_t command_bytes);
 
 /* Returns the id stored under `tag`, borrowed until the tag is released.  False: `client` has
  * no such tag. */
-bool tags_find(const struct tags *t, uint64_t tag, uint64_t client, struct wire_text *ret_id);
+bool tags_find(const struct tags *t, uint64_t tag, uint64_t client, struct bytes *ret_id);
 
 /* `tag` must be in use. */
 void tags_be_patient(struct tags *t, struct tag_list *list, uint64_t tag);

@@ -170,10 +170,10 @@ struct wire_budget *budget_report_add(struct budget_report *report, const char *
     assert(report->count < BUDGETS_MAX);
     struct wire_budget *row = &report->rows[report->count++];
     *row = (struct wire_budget){
-        .budget = {.data = budget, .size = strlen(budget)},
+        .budget = {.chars = budget, .size = strlen(budget)},
         .used = used,
         .limit = limit,
-        .user = service_wire_text(user != NULL ? share_name(user) : bytes_of("", 0)),
+        .user = user != NULL ? share_name(user) : bytes_of("", 0),
         .user_amount = share_amount(user),
     };
     return row;
@@ -185,8 +185,8 @@ static struct wire_budget *report_sessions(const struct service *s, struct budge
     struct wire_budget *row = budget_report_add(report, "sessions", lease_counts(s->state).sessions,
                                                 s->config.limits.sessions, user);
     if (user != NULL && bytes_equal(share_name(user), ZNODE_PRINCIPAL)) {
-        row->user = service_wire_text(ZK_TEXT("zookeeper"));
-        row->host = service_wire_text(share_name(share_part(user, 0)));
+        row->user = ZK_TEXT("zookeeper");
+        row->host = share_name(share_part(user, 0));
     }
     return row;
 }

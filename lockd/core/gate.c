@@ -87,7 +87,7 @@ bool gate_refuses(const struct service *s, const struct service_request *request
 {
     return gate_is_waiting(s) && !operation_is(request->op, OP_IS_ADMIN) &&
            request->op != OP_GROUP_ORDER && request->op != OP_GROUP_QUERY &&
-           !(operation_is(request->op, OP_HAS_LEVEL) && request->level == SERVICE_STALE);
+           !(operation_is(request->op, OP_HAS_LEVEL) && request->level == WIRE_STALE);
 }
 
 void gate_report(const struct service *s, struct service_status *status)

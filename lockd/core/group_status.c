@@ -59,9 +59,9 @@ static void report_move(const struct service *s, uint64_t age_ms, const char *ph
     const struct group_map *map = lease_group_map(s->state);
     const struct group_cell *cell = map == NULL ? NULL : group_cell_by_id(map, peer);
     if (r->group_move.size == 0 || age_ms > r->group_move_ms) {
-        r->group_move = service_wire_text(bytes_of(phase, strlen(phase)));
+        r->group_move = bytes_of(phase, strlen(phase));
         r->group_move_ms = age_ms;
-        r->group_move_cell = service_wire_text(cell != NULL ? cell->name : bytes_of("", 0));
+        r->group_move_cell = cell != NULL ? cell->name : bytes_of("", 0);
     }
 }
 
@@ -90,7 +90,7 @@ void group_status_report(const struct service *s, uint64_t now_ms, struct wire_s
 {
     const struct lease_twophase_counts twophase = lease_twophase_counts(s->state);
     struct lease_reservation oldest;
-    r->group = service_wire_text(bytes_of(s->group_name, strlen(s->group_name)));
+    r->group = bytes_of(s->group_name, strlen(s->group_name));
     r->group_epoch = s->group_epoch;
     r->group_sealed = s->sealed;
     r->group_restored = s->group_membership == GROUP_RESTORED;
@@ -100,7 +100,7 @@ void group_status_report(const struct service *s, uint64_t now_ms, struct wire_s
     r->decisions = twophase.decisions;
     if (lease_reservation_next(s->state, /* after= */ 0, &oldest)) {
         r->reserved_ms = report_elapsed_ms(oldest.wall_ms, s->wall_ms);
-        r->reserved_home = service_wire_text(oldest.coordinator);
+        r->reserved_home = oldest.coordinator;
     }
     if (s->sealed) { /* Never 0, which stands for a build that doesn't report the age. */
         r->group_sealed_ms = report_elapsed_ms(s->group_status->seal.since_ms, now_ms) + 1;

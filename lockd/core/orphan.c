@@ -60,7 +60,7 @@ void orphan_report(const struct service *s, uint64_t now_ms, struct wire_status 
     const struct service_orphan orphan = service_orphan(s, now_ms);
     if (orphan.cause != SERVICE_ORPHAN_NONE) {
         const char *word = orphan.cause == SERVICE_ORPHAN_OTHER_CELL ? "other_cell" : "refused";
-        r->orphaned = service_wire_text(bytes_of(word, strlen(word)));
+        r->orphaned = bytes_of(word, strlen(word));
         r->orphaned_by = orphan.peer;
     }
 }

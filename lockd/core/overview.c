@@ -165,8 +165,8 @@ static bool add_session(void *context, uint64_t session, uint64_t left_ms)
         lease_session_get(state, session, &found)) {
         o->sessions[o->answer.sessions_count++] = (struct wire_overview_session){
             .session = found.id,
-            .label = service_wire_text(found.label),
-            .principal = service_wire_text(found.principal),
+            .label = found.label,
+            .principal = found.principal,
             .lease_ms = found.lease_ms,
             .left_ms = left_ms,
             .held = found.held,
@@ -222,10 +222,10 @@ static void list_reservations(struct service *s, const struct viewer *viewer)
         }
         struct wire_reservation *r = &o->reservations[count];
         *r = (struct wire_reservation){
-            .home = service_wire_text(found.coordinator),
+            .home = found.coordinator,
             .for_ms = report_elapsed_ms(found.wall_ms, o->answer.now_ms),
-            .label = service_wire_text(found.label),
-            .principal = service_wire_text(found.principal),
+            .label = found.label,
+            .principal = found.principal,
             .names = o->names[count],
         };
         checked += list_names(viewer, &found, o->names[count], &r->names_count);
@@ -242,9 +242,9 @@ static struct wire_overview_claim claim_of(const struct lease_claim *claim, uint
 {
     return (struct wire_overview_claim){
         .session = claim->session,
-        .label = service_wire_text(claim->label),
-        .principal = service_wire_text(claim->principal),
-        .mode = service_wire_mode(claim->mode),
+        .label = claim->label,
+        .principal = claim->principal,
+        .mode = claim->mode,
         .for_ms = report_elapsed_ms(claim->since_wall_ms, now_ms),
         .delayed = claim->delayed,
     };
@@ -341,7 +341,7 @@ uint64_t service_lease_left_ms(const struct service *s, uint64_t now_ms, uint64_
     struct lease_session found;
     return s->epoch != 0 && lease_session_get(s->state, session, &found)
                ? keeper_lease_left_ms(s->keeper, session, now_ms > s->now_ms ? now_ms : s->now_ms)
-               : WIRE_ANY;
+               : LEASE_ANY;
 }
 
 bool overviews_answer(struct service *s)

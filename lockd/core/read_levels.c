@@ -63,7 +63,7 @@ struct level_read {
     uint64_t min_revision;
     uint64_t until_ms; /* Timeout for `min_revision`; UINT64_MAX: none. */
     uint32_t max_age_ms;
-    enum service_level level;
+    enum wire_level level;
     struct pending_read read; /* LEASE: answered at the latest when its round is confirmed. */
     uint8_t names[];
 };
@@ -100,10 +100,10 @@ static bool is_forming(const struct service *s)
 /* Only sequential reads have a timeout. */
 static uint64_t timeout_at_ms(const struct service *s, const struct service_request *request)
 {
-    if (request->level != SERVICE_SEQUENTIAL) {
+    if (request->level != WIRE_SEQUENTIAL) {
         return UINT64_MAX;
     }
-    const uint32_t max_ms = SERVICE_WAIT_MS_MAX;
+    const uint32_t max_ms = WIRE_READ_WAIT_MS_MAX;
     return s->now_ms + (request->wait_ms < max_ms ? request->wait_ms : max_ms);
 }
 
@@ -127,7 +127,7 @@ static void push(struct service *s, const struct service_request *request, uint6
     struct level_read *r = table_new(s, bytes, 1);
     *r = (struct level_read){
         .bytes = bytes,
-        .min_revision = request->level == SERVICE_SEQUENTIAL ? request->min_revision : 0,
+        .min_revision = request->level == WIRE_SEQUENTIAL ? request->min_revision : 0,
         .until_ms = timeout_at_ms(s, request),
         .max_age_ms = request->max_age_ms,
         .level = request->level,
@@ -147,7 +147,7 @@ void level_request(struct service *s, uint64_t now_ms, const struct service_requ
         return;
     }
     uint64_t round = 0;
-    if (request->level == SERVICE_LEASE) {
+    if (request->level == WIRE_LEASE) {
         if (!levels_have_lease(s, now_ms)) {
             read_request(s, now_ms, request, path);
             return;
@@ -218,16 +218,16 @@ static enum verdict judge_lease(const struct service *s, const struct view *view
 static enum verdict judge(const struct service *s, const struct view *view,
                           const struct level_read *r)
 {
-    if (r->level == SERVICE_LINEARIZABLE) {
+    if (r->level == WIRE_LINEARIZABLE) {
         return r->read.epoch == s->epoch ? ANSWERED : NOT_MASTER;
     }
     if (s->closing) {
         return NOT_MASTER;
     }
-    if (r->level == SERVICE_LEASE) {
+    if (r->level == WIRE_LEASE) {
         return judge_lease(s, view, r);
     }
-    if (r->level == SERVICE_SEQUENTIAL && view->is_orphaned) {
+    if (r->level == WIRE_SEQUENTIAL && view->is_orphaned) {
         return TOO_OLD;
     }
     if (view->revision < r->min_revision) {
@@ -245,18 +245,18 @@ static void answer(struct service *s, const struct view *view, const struct leve
         reply_add(s, read->client, read->tag, read->op, SERVICE_NOT_MASTER);
         return;
     }
-    if (r->level <= SERVICE_LEASE && s->in_group && parked_take(s, read, r->names)) {
+    if (r->level <= WIRE_LEASE && s->in_group && parked_take(s, read, r->names)) {
         return;
     }
     struct service_reply *reply =
         verdict == TOO_OLD ? reply_add(s, read->client, read->tag, read->op, SERVICE_TOO_OLD)
                            : read_answer(s, read, r->names);
-    if (r->level == SERVICE_LINEARIZABLE || (r->level == SERVICE_LEASE && !view->leased)) {
+    if (r->level == WIRE_LINEARIZABLE || (r->level == WIRE_LEASE && !view->leased)) {
         return; /* It was answered as linearizable. */
     }
     reply->level = r->level;
-    reply->has_age = r->level == SERVICE_LEASE || view->has_age;
-    reply->age_ms = r->level == SERVICE_LEASE || !view->has_age ? 0 : view->age_ms;
+    reply->has_age = r->level == WIRE_LEASE || view->has_age;
+    reply->age_ms = r->level == WIRE_LEASE || !view->has_age ? 0 : view->age_ms;
 }
 
 static struct level_read *unlink_read(struct levels *q, struct level_read **link)
@@ -271,7 +271,7 @@ static struct level_read *unlink_read(struct levels *q, struct level_read **link
 
 static void free_read(struct service *s, struct level_read *r)
 {
-    if (r->level == SERVICE_LINEARIZABLE) {
+    if (r->level == WIRE_LINEARIZABLE) {
         s->levels->deferred_bytes -= r->bytes;
     } else {
         s->levels->count--;
@@ -282,7 +282,7 @@ static void free_read(struct service *s, struct level_read *r)
 /* Notes when this read must be checked again. */
 static void wait_for(struct levels *q, const struct level_read *r)
 {
-    q->check_all |= r->level == SERVICE_LEASE;
+    q->check_all |= r->level == WIRE_LEASE;
     q->revision = r->min_revision < q->revision ? r->min_revision : q->revision;
     q->until_ms = r->until_ms < q->until_ms ? r->until_ms : q->until_ms;
 }
@@ -337,7 +337,7 @@ bool levels_defer(struct service *s, const struct pending_read *read, const uint
         return false;
     }
     struct level_read *r = table_new(s, bytes, 1);
-    *r = (struct level_read){.bytes = bytes, .level = SERVICE_LINEARIZABLE, .read = *read};
+    *r = (struct level_read){.bytes = bytes, .level = WIRE_LINEARIZABLE, .read = *read};
     memcpy(r->names, names, names_size);
     q->deferred_bytes += bytes;
     lanes_push(s, &q->lanes, read->client, &r->in_lane);
@@ -451,7 +451,7 @@ void levels_check(const struct service *s)
     const struct levels *q = s->levels;
     uint32_t count = 0;
     for (const struct level_read *r = q->first; r != NULL; r = r->next) {
-        assert(r->level != SERVICE_LINEARIZABLE);
+        assert(r->level != WIRE_LINEARIZABLE);
         assert(r->next != NULL || q->end == &r->next);
         assert(q->check_all || (r->min_revision >= q->revision && r->until_ms >= q->until_ms));
         count++;
@@ -459,7 +459,7 @@ void levels_check(const struct service *s)
     assert(count > 0 || q->end == &q->first);
     LIST_FOR_EACH(lane, &q->lanes.order, struct lane, at) {
         for (const struct lane_item *item = lane->first; item != NULL; item = item->next) {
-            count += ((const struct level_read *)item)->level != SERVICE_LINEARIZABLE;
+            count += ((const struct level_read *)item)->level != WIRE_LINEARIZABLE;
         }
     }
     assert(count == q->count);

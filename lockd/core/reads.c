@@ -121,7 +121,7 @@ static bool is_of_unknown_cell(const struct service *s, struct bytes name)
 static bool refuses_at_once(const struct service *s, const struct service_request *request)
 {
     const bool accepts_old =
-        operation_is(request->op, OP_HAS_LEVEL) && request->level >= SERVICE_SEQUENTIAL;
+        operation_is(request->op, OP_HAS_LEVEL) && request->level >= WIRE_SEQUENTIAL;
     return s->epoch != 0 ? accepts_old : !s->in_group && (accepts_old || !s->was_master);
 }
 
@@ -227,7 +227,7 @@ void read_fill(struct service *s, struct pending_read *read,
     }
     copy_bytes(names, path);
     copy_bytes(names + path.size, after);
-    if (s->in_group && request->level <= SERVICE_LEASE && request->op != OP_GROUP_QUERY &&
+    if (s->in_group && request->level <= WIRE_LEASE && request->op != OP_GROUP_QUERY &&
         request->op != OP_ZNODE_QUERY) {
         twophase_read_arrived(s, path);
     }

@@ -19,7 +19,7 @@
 
 #include "paxos/base/pure.h"
 
-struct wire_text report_name(struct service *s, struct bytes path)
+struct bytes report_name(struct service *s, struct bytes path)
 {
     static const char prefix[] = "/ls/";
     const char *cell = s->group_name[0] != '\0' ? s->group_name : s->config.cell;
@@ -31,7 +31,7 @@ struct wire_text report_name(struct service *s, struct bytes path)
         write_u8(&name, '/');
         write_raw(&name, path.data, path.size);
     }
-    return service_wire_text(bytes_of(name.data, name.size));
+    return bytes_of(name.data, name.size);
 }
 
 /* --------------------------------------------------------------- cell.status */

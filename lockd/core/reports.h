@@ -9,7 +9,7 @@
 
 /* The full name of a node: "/ls/", the name of the group or else of the cell, and the path.  Valid
  * until service_advance(). */
-struct wire_text report_name(struct service *s, struct bytes path);
+struct bytes report_name(struct service *s, struct bytes path);
 
 /* The time from `from_ms` to `to_ms`; 0 if `from_ms` is later, because replicas' wall clocks may
  * differ. */

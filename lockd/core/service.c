@@ -270,7 +270,7 @@ void service_request(struct service *s, uint64_t now_ms, const struct service_re
     if (operation_is(request->op, OP_IS_NUMBERED)) {
         request_write(s, request, path);
     } else if (operation_is(request->op, OP_HAS_LEVEL) &&
-               request->level != SERVICE_LINEARIZABLE) {
+               request->level != WIRE_LINEARIZABLE) {
         level_request(s, now_ms, request, path);
     } else if (operation_is(request->op, OP_IS_READ) && request->op != OP_GROUP_QUERY &&
                request->op != OP_ZNODE_QUERY) {

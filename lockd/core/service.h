@@ -17,7 +17,7 @@
 #define LOCKD_CORE_SERVICE_H
 
 #include "lease/group/group.h"
-#include "lease/api/watch_cursor.h"
+#include "lease/api/request.h"
 #include "lease/lease.h"
 #include "lease/twophase/twophase.h"
 #include "lockd/store/store.h"
@@ -42,9 +42,6 @@ enum {
     SERVICE_SET_MS = 1000,              /* Changes are written after this time at the latest. */
     SERVICE_TURN_WORK = 8192,           /* Changed records at which a turn stops applying. */
     SERVICE_CELL_MAX = STORE_CELL_MAX,
-    SERVICE_WATCHES_PAGE = 1000,   /* Watches set by one request. */
-    SERVICE_INVALIDATE_MAX = 1000, /* Names in one invalidation; a longer list is split. */
-    SERVICE_WAIT_MS_MAX = 60000,   /* Longest wait of a sequential read for its revision. */
     SERVICE_PROGRESS_MS = 5000,    /* Interval of the progress events for idle clients. */
     SERVICE_CREDENTIAL_HASH = 32,  /* Bytes. */
     SERVICE_REVOKED_MAX = 64,      /* Credentials that an output lists. */
@@ -112,57 +109,6 @@ const struct store_set *service_replay_set(struct service *s);
 
 /* ---------------------------------------------------------------- requests */
 
-/* How recent the state must be that answers a read. */
-enum service_level {
-    SERVICE_LINEARIZABLE = 0, /* As of the request's arrival or later; takes a confirmation
-                               * round. */
-    SERVICE_LEASE = 1,        /* The same guarantee, but from the master's firm lease instead of
-                               * a round.  While the master has none, the read is answered as
-                               * LINEARIZABLE. */
-    SERVICE_SEQUENTIAL = 2,   /* From any replica, at min_revision or later. */
-    SERVICE_STALE = 3,        /* From any replica, whatever its state. */
-};
-
-/* The nodes that a watch covers. */
-enum service_scope {
-    SERVICE_SCOPE_NODE = 1,     /* The node of this name, whichever instance it is. */
-    SERVICE_SCOPE_CHILDREN = 2, /* The direct children of the named node. */
-    SERVICE_SCOPE_SUBTREE = 3,  /* The named node and everything below it. */
-};
-
-/* The kinds of changes that a watch reports; a bit mask. */
-enum service_watched {
-    SERVICE_WATCH_CONTENT = 1, /* A file was created or written. */
-    SERVICE_WATCH_CHILD = 2,   /* A node was created or deleted in a directory in scope; with
-                                * SCOPE_CHILDREN, in the named directory. */
-    SERVICE_WATCH_ACL = 4,
-    SERVICE_WATCH_LOCK = 8, /* A lock was granted, released or lost. */
-    SERVICE_WATCH_DELETE = 16,
-    SERVICE_WATCH_CONFLICT = 32, /* A session began to wait for a lock. */
-    SERVICE_WATCH_ALL = 63,
-};
-
-/* A request for notifications of changes.  A watch belongs to the connection over which it
- * was set.  It ends with that connection or with this replica's mastership.  It reports each
- * change at most once, in the order of revisions.  A gap event reports that changes are left
- * out. */
-struct service_watch {
-    uint64_t watch;    /* Chosen by the client.  A new watch replaces the client's old one
-                        * with the same number. */
-    struct bytes name; /* The full name, /ls/<cell>/... */
-    enum service_scope scope;
-    uint32_t watched;     /* Bits of enum service_watched. */
-    uint64_t from;        /* Report changes above this revision; LEASE_ANY: from now on. */
-    uint64_t if_instance; /* SCOPE_NODE: report only this instance; LEASE_ANY: any. */
-    bool content;         /* Include the new content in notifications. */
-    bool old;             /* Include the old content in notifications. */
-    bool each;            /* Never coalesce changes. */
-    /* Events carry cursors and are never coalesced.  A name that this cell doesn't serve refuses
-     * the request. */
-    bool has_cursor;
-    struct watch_cursor cursor; /* Unless it is empty, it replaces `from`. */
-};
-
 /* `client` identifies a connection.  The reply returns `client` and `tag`.  The service doesn't
  * interpret `tag`.  The commands of one session enter the log in the order of arrival, and so
  * do the one-shot commands of one client.  Only a LOCK_CANCEL may overtake others. */
@@ -191,7 +137,7 @@ struct service_request {
     uint32_t limit;         /* LIST, LOCK_LIST, OVERVIEW; 0: the default. */
 
     /* GET, STAT, LIST, GET_ACL. */
-    enum service_level level;
+    enum wire_level level;
     uint64_t min_revision; /* SEQUENTIAL: the newest revision that the client has seen.  This
                             * replica waits up to `wait_ms` until it has applied that. */
     uint32_t max_age_ms;   /* SEQUENTIAL, STALE: refuse if the state is older, or its age
@@ -238,7 +184,7 @@ struct service_request {
                                           * OVERVIEW: the cursor that the previous page returned;
                                           * 0: the first page. */
     uint32_t skip;                       /* LOCK_LIST with a name: claims to skip. */
-    const struct service_watch *watches; /* WATCH_ADD; at most SERVICE_WATCHES_PAGE. */
+    const struct wire_watch *watches; /* WATCH_ADD; at most WIRE_WATCHES_MAX. */
     uint32_t watches_count;
     paxos_id replica;                /* MEMBER_*, TRANSFER. */
     bool read_replica;               /* MEMBER_ADD.  PROMOTE: its certificate is read-only. */
@@ -253,18 +199,12 @@ struct service_request {
     uint8_t max_level;               /* BACKUP: that the client can load; 0: not stated. */
     uint32_t stored_age_ms;          /* BACKUP: reports a good one of this age; 0: no report. */
     const uint64_t *removed_watches; /* WATCH_REMOVE. */
-    uint32_t unwatch_count;          /* At most SERVICE_WATCHES_PAGE. */
+    uint32_t unwatch_count;          /* At most WIRE_WATCHES_MAX. */
     uint64_t cell, partner;          /* SESSION_BIND: another cell, and a session there. */
     uint64_t target_session;         /* SESSION_END: the session to end.  SESSION_LIST: the only
                                       * one to list, or 0; `name` and `owner` are further
                                       * filters. */
     struct group_ticket ticket;      /* GROUP_TAKE. */
-};
-
-/* The client's session in another cell of the group. */
-struct service_partner {
-    uint64_t cell, session;
-    struct bytes secret;
 };
 
 /* Conditions, and the operations to execute if all of them hold, or otherwise.  Names are full
@@ -282,7 +222,7 @@ struct service_txn {
      * The cell that serves `coordinating_name` ("home" in JSON) coordinates the transaction; any
      * other cell replies LEASE_MOVED.  If it is empty, the first operation's name is used. */
     struct bytes coordinating_name;
-    const struct service_partner *partners; /* At most GROUP_CELLS_MAX. */
+    const struct wire_partner *partners; /* At most GROUP_CELLS_MAX. */
     uint32_t partners_count;
 };
 
@@ -345,25 +285,15 @@ struct service_status {
     uint64_t now_ms;
 };
 
-static inline struct wire_text service_wire_text(struct bytes bytes)
-{
-    return (struct wire_text){.data = (const char *)bytes.data, .size = bytes.size};
-}
-
-static inline enum wire_mode service_wire_mode(enum lease_mode mode)
-{
-    return mode == LEASE_SHARED ? WIRE_SHARED : WIRE_EXCLUSIVE;
-}
-
 /* A quota as clients see it.  `name` is the full name of the quota's path; it is ignored for the
  * quota of a principal. */
 static inline struct wire_quota service_wire_quota(const struct lease_quota *quota,
-                                                   struct wire_text name)
+                                                   struct bytes name)
 {
-    const struct wire_text no_name = {.data = ""};
+    const struct bytes no_name = {.chars = ""};
     return (struct wire_quota){
         .name = quota->principal.size > 0 ? no_name : name,
-        .principal = service_wire_text(quota->principal),
+        .principal = quota->principal,
         .nodes = quota->nodes,
         .bytes = quota->bytes,
         .used_nodes = quota->used_nodes,
@@ -457,7 +387,7 @@ struct service_reply {
                                           * `cache_number`. */
     uint64_t cache_number;               /* With `cached`, CACHE_BEGIN: the number of the
                                           * last invalidation sent to the session. */
-    enum service_level level;            /* GET, STAT, LIST, GET_ACL: the level at which the
+    enum wire_level level;            /* GET, STAT, LIST, GET_ACL: the level at which the
                                           * read was answered. */
     bool has_age;                        /* Below LINEARIZABLE: `age_ms` is known. */
     union {
@@ -836,8 +766,8 @@ struct lease_reader service_reader(struct service_viewer *viewer); /* Borrows th
 const struct wire_overview *service_overview(struct service_viewer viewer, uint64_t wall_ms,
                                              uint32_t limit);
 
-/* What is left of a session's lease; WIRE_ANY: not known, because this replica isn't the master, or
- * the session has ended. */
+/* What is left of a session's lease; LEASE_ANY: not known, because this replica isn't the master,
+ * or the session has ended. */
 uint64_t service_lease_left_ms(const struct service *s, uint64_t now_ms, uint64_t session);
 
 const struct lease_state *service_state(const struct service *s);

@@ -39,7 +39,7 @@ static void add_claim(void *context, struct bytes path, const struct lease_claim
         page->paths_bytes += path.size;
         page->claims[page->claims_count++] =
             (struct wire_session_lock){.name = report_name(page->s, path),
-                                       .mode = service_wire_mode(claim->mode),
+                                       .mode = claim->mode,
                                        .delay_ms = claim->delay_ms,
                                        .held = claim->held};
     }
@@ -69,12 +69,12 @@ static void add_session(struct session_page *page, uint64_t id, uint32_t claims_
     const size_t size = page->claims_count * sizeof *page->claims;
     page->sessions[page->count++] = (struct wire_session){
         .session = session.id,
-        .label = service_wire_text(session.label),
-        .principal = service_wire_text(session.principal),
+        .label = session.label,
+        .principal = session.principal,
         .opened_ms = session.opened_wall_ms,
         .lease_ms = session.lease_ms,
         .left_ms = keeper_lease_left_ms(s->keeper, id, s->now_ms),
-        .renewed_ms_ago = renewed_ms == UINT64_MAX ? WIRE_ANY : s->now_ms - renewed_ms,
+        .renewed_ms_ago = renewed_ms == UINT64_MAX ? LEASE_ANY : s->now_ms - renewed_ms,
         .ending = session.ending,
         .held = session.held,
         .waiting = session.waiting,

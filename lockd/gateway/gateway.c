@@ -11,26 +11,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-static_assert(WIRE_ANY == LEASE_ANY, "\"no condition\" has the same value on both sides");
-static_assert((int)WIRE_LINEARIZABLE == (int)SERVICE_LINEARIZABLE &&
-                  (int)WIRE_LEASE == (int)SERVICE_LEASE &&
-                  (int)WIRE_SEQUENTIAL == (int)SERVICE_SEQUENTIAL &&
-                  (int)WIRE_STALE == (int)SERVICE_STALE,
-              "levels have the same numbers on both sides");
-static_assert((int)WIRE_RIGHTS == (int)LEASE_RIGHTS && LEASE_READ == 0 && LEASE_WRITE == 1 &&
-                  LEASE_CHANGE == 2,
-              "rights have the same order on both sides");
-static_assert((int)WIRE_ACL_NAME_MAX == (int)LEASE_ACL_NAME_MAX &&
-                  (int)WIRE_READ_WAIT_MS_MAX == (int)SERVICE_WAIT_MS_MAX &&
-                  (int)WIRE_PLACES_MAX == (int)LEASE_PLACES_MAX &&
-                  (int)WIRE_TXN_MAX == (int)LEASE_TXN_MAX,
-              "the service accepts what the parser accepts");
-static_assert(WIRE_TTL_MS_MIN == LEASE_TTL_MS_MIN, "the same for the life of files");
-static_assert((uint64_t)WIRE_TTL_MS_MAX == LEASE_TTL_MS_MAX, "the same");
-static_assert((uint64_t)WIRE_NO_TTL == LEASE_TTL_NONE,
-              "\"for ever\" has the same value on both sides");
-static_assert((uint64_t)WIRE_ANY == LEASE_QUOTA_NONE, "the same for \"no limit\"");
-
 struct gateway *gateway_new(const struct gateway_config *config)
 {
     struct gateway *g = calloc(1, sizeof *g);
@@ -52,25 +32,11 @@ void gateway_free(struct gateway *g)
 
 /* ----------------------------------------------------------------- requests */
 
-/* Returns 0 for WIRE_KIND_NONE. */
-enum lease_kind gateway_kind(enum wire_kind kind)
-{
-    switch (kind) {
-    case WIRE_FILE:
-        return LEASE_FILE;
-    case WIRE_DIRECTORY:
-        return LEASE_DIRECTORY;
-    case WIRE_KIND_NONE:
-        break;
-    }
-    return (enum lease_kind)0;
-}
-
 /* Takes the requested level of a read, and whether the session caches the result. */
 static void take_read(const struct wire_request *in, struct service_request *out)
 {
-    assert(in->read_wait_ms <= SERVICE_WAIT_MS_MAX && in->max_age_ms <= WIRE_AGE_MS_MAX);
-    out->level = (enum service_level)in->level;
+    assert(in->read_wait_ms <= WIRE_READ_WAIT_MS_MAX && in->max_age_ms <= WIRE_AGE_MS_MAX);
+    out->level = (enum wire_level)in->level;
     out->min_revision = in->min_revision;
     out->max_age_ms = (uint32_t)in->max_age_ms;
     out->cache = in->cache;
@@ -89,14 +55,14 @@ void gateway_request(struct gateway *g, const struct wire_request *in, uint64_t 
         .tag = tag,
         .op = in->method,
         .principal = bytes_of(principal, strlen(principal)),
-        .name = gateway_bytes(in->name),
-        .kind = gateway_kind(in->kind),
+        .name = in->name,
+        .kind = in->kind,
         .ephemeral = in->ephemeral,
         .replace = in->replace,
-        .content = in->has_content ? gateway_bytes(in->content) : bytes_of(NULL, 0),
+        .content = in->has_content ? in->content : bytes_of(NULL, 0),
         .if_generation = in->if_generation,
         .if_instance = in->if_instance,
-        .after = gateway_bytes(in->after),
+        .after = in->after,
         .limit = in->limit,
         .ticket = {.number = in->ticket.number, .secret = in->ticket.secret},
     };
@@ -292,38 +258,6 @@ static void put_not_master(struct gateway *g, const struct service_reply *in,
 
 /* ------------------------------------------------------------------ results */
 
-struct wire_stat gateway_stat(const struct lease_stat *stat)
-{
-    return (struct wire_stat){
-        .kind = stat->kind == LEASE_DIRECTORY ? WIRE_DIRECTORY : WIRE_FILE,
-        .instance = stat->instance,
-        .generation = stat->content_generation,
-        .lock_generation = stat->lock_generation,
-        .acl_generation = stat->acl_generation,
-        .checksum = stat->checksum,
-        .revision = stat->revision,
-        .modified_ms = stat->modified_wall_ms,
-        .size = stat->size,
-        .children = stat->children,
-        .lock_token = stat->lock_token,
-        .ephemeral = stat->ephemeral,
-    };
-}
-
-static void put_list(struct gateway *g, const struct service_reply *in,
-                     struct wire_reply *reply)
-{
-    assert(in->children_count <= LEASE_LIST_MAX);
-    for (uint32_t i = 0; i < in->children_count; i++) {
-        g->children[i] = (struct wire_child){.name = service_wire_text(in->children[i].name),
-                                             .stat = gateway_stat(&in->children[i].stat),
-                                             .denied = in->children[i].denied};
-    }
-    reply->children = g->children;
-    reply->children_count = in->children_count;
-    reply->more = in->more;
-}
-
 /* Sets the fields of a result, except for the status. */
 static void put_done(struct gateway *g, const struct service_reply *in,
                      struct wire_reply *reply)
@@ -331,7 +265,7 @@ static void put_done(struct gateway *g, const struct service_reply *in,
     switch (in->op) {
     case OP_NODE_GET:
         reply->has_content = true;
-        reply->content = service_wire_text(in->content);
+        reply->content = in->content;
         reply->has_stat = true;
         reply->token = in->token;
         break;
@@ -342,7 +276,7 @@ static void put_done(struct gateway *g, const struct service_reply *in,
         break;
     case OP_NODE_STAT:
         reply->has_stat = true;
-        reply->owner = service_wire_text(in->origin.owner);
+        reply->owner = in->origin.owner;
         reply->ttl_ms = in->origin.ttl_ms;
         if (in->more_stat != NULL) {
             gateway_put_more(g, in->more_stat, reply);
@@ -365,11 +299,13 @@ static void put_done(struct gateway *g, const struct service_reply *in,
     case OP_NODE_GET_ACL:
         reply->has_acl = true;
         for (unsigned i = 0; i < LEASE_RIGHTS; i++) {
-            reply->acl[i] = service_wire_text(in->acl[i]);
+            reply->acl[i] = in->acl[i];
         }
         break;
     case OP_NODE_LIST:
-        put_list(g, in, reply);
+        reply->children = in->children;
+        reply->children_count = in->children_count;
+        reply->more = in->more;
         break;
     case OP_SESSION_OPEN:
         gateway_put_session(g, in, reply);
@@ -407,14 +343,14 @@ static void put_done(struct gateway *g, const struct service_reply *in,
         gateway_put_overview(g, in->overview, reply);
         break;
     case OP_CLIENT_IDENTIFY:
-        reply->principal = service_wire_text(in->principal);
+        reply->principal = in->principal;
         break;
     case OP_GROUP_ORDER:
     case OP_GROUP_QUERY:
     case OP_ZNODE_ORDER:
     case OP_ZNODE_QUERY:
         reply->has_content = true;
-        reply->content = service_wire_text(in->content);
+        reply->content = in->content;
         break;
     case OP_SESSION_BIND:
     case OP_SESSION_END:
@@ -476,7 +412,7 @@ void gateway_reply(struct gateway *g, const struct service_reply *in, const char
         .revision = in->revision,
         .slot = in->slot,
         .position = in->position,
-        .stat = gateway_stat(&in->stat),
+        .stat = in->stat,
         .level = (enum wire_level)in->level,
         .has_age = in->has_age,
         .age_ms = in->age_ms,

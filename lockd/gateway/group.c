@@ -10,12 +10,11 @@
 void gateway_put_directions(const struct service_directions *in, struct wire_reply *out)
 {
     out->cell = in->cell;
-    out->ticket =
-        (struct wire_ticket){.number = in->ticket.number, .secret = in->ticket.secret};
+    out->ticket = in->ticket;
     out->bind = in->bind;
-    out->endpoints = service_wire_text(in->endpoints);
+    out->endpoints = in->endpoints;
     out->moves = in->moves.count;
-    out->given = service_wire_text(in->moves.in_transit);
+    out->given = in->moves.in_transit;
 }
 
 static const char *pause_text(enum lease_pause pause)

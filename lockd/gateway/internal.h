@@ -36,44 +36,38 @@ struct gateway {
 
     /* For the request that is being translated. */
     struct lease_range acks[LEASE_ACK_RANGES_MAX];
-    struct service_watch watches[SERVICE_WATCHES_PAGE];
+    struct wire_watch watches[WIRE_WATCHES_MAX];
     struct service_txn txn;
     struct lease_condition conditions[LEASE_TXN_MAX];
     struct service_request operations[LEASE_TXN_MAX];
-    struct service_partner partners[GROUP_CELLS_MAX];
+    struct wire_partner partners[GROUP_CELLS_MAX];
 
     /* For the last reply or event.  Untouched pages take up no memory. */
     const char *cell; /* Follows "/ls/" in full names: the cell's name, or its group's. */
     struct wire_status status;
     struct wire_member members[PAXOS_MEMBERS_MAX];
-    struct wire_text warnings[GATEWAY_WARNINGS_MAX];
+    struct bytes warnings[GATEWAY_WARNINGS_MAX];
     struct wire_group_link group_links[GROUP_CELLS_MAX];
     struct wire_revocation_list revocation_lists[GATEWAY_REVOCATION_LISTS_MAX];
     struct wire_overview overview;
     char cell_id[GATEWAY_HEX_SIZE], digest[GATEWAY_HEX_SIZE];
-    struct wire_child children[LEASE_LIST_MAX];
     struct wire_lock locks[LEASE_LIST_MAX];
     struct wire_claim claims[LEASE_LIST_MAX];
     struct wire_claim holder;
     struct wire_quota quotas[2]; /* Of a node and its owner, or of a refusal. */
     struct wire_result results[LEASE_TXN_MAX];
     struct wire_snapshot_piece piece;
-    struct wire_text invalid[SERVICE_INVALIDATE_MAX];
+    struct bytes invalid[WIRE_INVALIDATE_MAX];
     char names[LEASE_LIST_MAX][GATEWAY_NAME_MAX]; /* Of locks, an event, or invalidations. */
     char sequencer[GATEWAY_SEQUENCER_MAX];
     char secret[WIRE_SECRET];
     char message[GATEWAY_MESSAGE_MAX];
 };
 
-static inline struct wire_text gateway_text(const char *text)
+static inline struct bytes gateway_text(const char *text)
 {
-    return (struct wire_text){.data = text == NULL ? "" : text,
+    return (struct bytes){.chars = text == NULL ? "" : text,
                               .size = text == NULL ? 0 : strlen(text)};
-}
-
-static inline struct bytes gateway_bytes(struct wire_text text)
-{
-    return bytes_of(text.data, text.size);
 }
 
 /* `group` is that of a reply or an event. */
@@ -101,7 +95,7 @@ void gateway_put_delay(struct gateway *g, const struct service_reply *in,
 
 /* The full name of a node, "/ls/<cell>/" and its path, which every client of the cell can
  * use. */
-struct wire_text gateway_name(const struct gateway *g, struct bytes path,
+struct bytes gateway_name(const struct gateway *g, struct bytes path,
                               char ret_name[GATEWAY_NAME_MAX]);
 
 /* ----------------------------------------------------------- txn.c */
@@ -118,7 +112,7 @@ struct wire_quota gateway_quota(struct gateway *g, const struct lease_quota *quo
                                 char ret_name[GATEWAY_NAME_MAX]);
 
 /* The name of a numbered node; empty: no node can have it. */
-struct wire_text gateway_numbered(const struct gateway *g, struct bytes path, uint64_t instance,
+struct bytes gateway_numbered(const struct gateway *g, struct bytes path, uint64_t instance,
                                   char ret_name[GATEWAY_NAME_MAX]);
 
 /* Sets the message of a refusal by a limit. */
@@ -128,9 +122,6 @@ void gateway_put_exceeded(struct gateway *g, const struct service_exceeded *in,
 /* Explains refusals by a quota, by the places of a lock, or by a part of a transaction. */
 void gateway_put_reason(struct gateway *g, const struct service_reply *in,
                         struct wire_reply *out);
-
-struct wire_stat gateway_stat(const struct lease_stat *stat);
-enum lease_kind gateway_kind(enum wire_kind kind);
 
 /* ---------------------------------------------------------- watch.c */
 

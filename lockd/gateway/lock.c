@@ -18,13 +18,6 @@
 
 static_assert((int)WIRE_SECRET <= (int)LEASE_SECRET_MAX,
               "lease/ accepts the secrets made here");
-static_assert((int)WIRE_LABEL_MAX == (int)LEASE_LABEL_MAX,
-              "lease/ accepts what the parser accepts");
-static_assert((int)WIRE_LEASE_MS_MIN == (int)LEASE_SESSION_MS_MIN &&
-                  (int)WIRE_LEASE_MS_MAX == (int)LEASE_SESSION_MS_MAX,
-              "the same for leases");
-static_assert((int)WIRE_DELAY_MS_MAX == (int)LEASE_DELAY_MS_MAX, "the same for lock-delays");
-static_assert((int)WIRE_ACK_RANGES_MAX == (int)LEASE_ACK_RANGES_MAX, "the same for ranges");
 static_assert(SERVICE_SESSIONS_PAGE * SERVICE_SESSION_CLAIMS <= LEASE_LIST_MAX,
               "each lock in a page of sessions needs room for its name");
 
@@ -50,7 +43,7 @@ static uint64_t new_session(struct gateway *g)
 }
 
 /* The session's secret in hexadecimal. */
-static struct wire_text secret_of(struct gateway *g, uint64_t session)
+static struct bytes secret_of(struct gateway *g, uint64_t session)
 {
     uint8_t bytes[8];
     for (unsigned i = 0; i < sizeof bytes; i++) {
@@ -58,7 +51,7 @@ static struct wire_text secret_of(struct gateway *g, uint64_t session)
     }
     hex_encode_u64(siphash(bytes, sizeof bytes, g->key[0]), g->secret);
     hex_encode_u64(siphash(bytes, sizeof bytes, g->key[1]), g->secret + HEX_U64_DIGITS);
-    return (struct wire_text){.data = g->secret, .size = WIRE_SECRET};
+    return (struct bytes){.chars = g->secret, .size = WIRE_SECRET};
 }
 
 void gateway_put_session(struct gateway *g, const struct service_reply *in,
@@ -90,16 +83,16 @@ void gateway_take_session(struct gateway *g, const struct wire_request *in,
 {
     if (in->method == OP_SESSION_OPEN) {
         out->session = new_session(g);
-        out->secret = gateway_bytes(secret_of(g, out->session));
+        out->secret = secret_of(g, out->session);
     } else if (in->has_session) {
         out->session = in->session;
-        out->secret = gateway_bytes(in->secret);
+        out->secret = in->secret;
     }
     out->request = in->request;
     take_acks(g, in, out);
     out->lease_ms = (uint32_t)in->lease_ms;
-    out->label = gateway_bytes(in->label);
-    out->mode = in->mode == WIRE_SHARED || in->places != 0 ? LEASE_SHARED : LEASE_EXCLUSIVE;
+    out->label = in->label;
+    out->mode = in->mode == LEASE_SHARED || in->places != 0 ? LEASE_SHARED : LEASE_EXCLUSIVE;
     out->wait = in->wait_ms != 0;
     out->wait_ms = in->wait_ms == WIRE_FOR_EVER ? 0 : (uint32_t)in->wait_ms;
     out->create = in->create;
@@ -117,7 +110,7 @@ void gateway_take_session(struct gateway *g, const struct wire_request *in,
 
 /* -------------------------------------------------------------------- locks */
 
-struct wire_text gateway_name(const struct gateway *g, struct bytes path,
+struct bytes gateway_name(const struct gateway *g, struct bytes path,
                               char ret_name[GATEWAY_NAME_MAX])
 {
     assert(path.size <= LEASE_PATH_MAX);
@@ -126,19 +119,19 @@ struct wire_text gateway_name(const struct gateway *g, struct bytes path,
                          : snprintf(ret_name, GATEWAY_NAME_MAX, "/ls/%s/%.*s", g->cell,
                                     (int)path.size, (const char *)path.data);
     assert(size > 0 && size < GATEWAY_NAME_MAX);
-    return (struct wire_text){.data = ret_name, .size = (size_t)size};
+    return (struct bytes){.chars = ret_name, .size = (size_t)size};
 }
 
 void gateway_put_acquired(struct gateway *g, const struct service_reply *in,
                           struct wire_reply *out)
 {
-    const struct wire_text name = gateway_name(g, in->path, g->sequencer);
+    const struct bytes name = gateway_name(g, in->path, g->sequencer);
     const int size = snprintf(g->sequencer + name.size, sizeof g->sequencer - name.size,
                               ":%s:%llu", in->mode == LEASE_SHARED ? "shared" : "exclusive",
                               (unsigned long long)in->token);
     assert(size > 0 && (size_t)size < sizeof g->sequencer - name.size);
     out->token = in->token;
-    out->sequencer = (struct wire_text){.data = g->sequencer, .size = name.size + (size_t)size};
+    out->sequencer = (struct bytes){.chars = g->sequencer, .size = name.size + (size_t)size};
 }
 
 static struct wire_claim claim_of(const struct lease_claim *claim, uint64_t left_ms)
@@ -148,10 +141,10 @@ static struct wire_claim claim_of(const struct lease_claim *claim, uint64_t left
         .delayed = claim->delayed,
         .delay_ms = claim->delay_ms,
         .left_ms = left_ms,
-        .mode = service_wire_mode(claim->mode),
+        .mode = claim->mode,
         .places = claim->places,
         .session = claim->session,
-        .label = service_wire_text(claim->label),
+        .label = claim->label,
         .handle = claim->handle,
         .token = claim->token,
         .since_ms = claim->since_wall_ms,

@@ -26,10 +26,10 @@ void gateway_take_member(const struct wire_request *in, struct service_request *
     out->read_replica = in->read_replica;
     out->history_bytes = in->history_bytes;
     out->sets_quota = in->sets_quota;
-    out->owner = gateway_bytes(in->principal);
+    out->owner = in->principal;
     out->quota_nodes = in->quota_nodes;
     out->quota_bytes = in->quota_bytes;
-    out->address = gateway_bytes(in->address);
+    out->address = in->address;
     out->max_level = in->max_level;
     out->stored_age_ms = in->stored_age_ms;
     out->part_slot = in->slot;
@@ -64,7 +64,7 @@ void gateway_put_part(struct gateway *g, const struct service_reply *in, struct 
         .cell_level = part->members.level,
         .wrapped = in->wrapped,
         .checksum = part->checksum,
-        .data = service_wire_text(part->data),
+        .data = part->data,
     };
     out->piece = &g->piece;
 }

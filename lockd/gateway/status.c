@@ -40,7 +40,7 @@ static const struct paxos_peer_status *find_peer(const struct paxos_status *stat
     return NULL;
 }
 
-static struct wire_text address_of(const struct gateway *g, paxos_id replica,
+static struct bytes address_of(const struct gateway *g, paxos_id replica,
                                    const char *principal)
 {
     return gateway_text(g->config.client_address(g->config.context, replica, principal));
@@ -161,7 +161,7 @@ void gateway_hide_status(struct wire_reply *reply)
 {
     static const char text[] =
         "this client has not identified itself, so most of the status is left out";
-    static const struct wire_text warning = {.data = text, .size = sizeof text - 1};
+    static const struct bytes warning = {.chars = text, .size = sizeof text - 1};
     if (reply->status == NULL) {
         return;
     }

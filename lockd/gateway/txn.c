@@ -7,39 +7,23 @@
 #include <assert.h>
 #include <stdio.h>
 
-static_assert((int)WIRE_IF_EXISTS == (int)LEASE_IF_EXISTS &&
-                  (int)WIRE_IF_MISSING == (int)LEASE_IF_MISSING &&
-                  (int)WIRE_IF_GENERATION == (int)LEASE_IF_GENERATION &&
-                  (int)WIRE_IF_INSTANCE == (int)LEASE_IF_INSTANCE &&
-                  (int)WIRE_IF_CONTENT == (int)LEASE_IF_CONTENT &&
-                  (int)WIRE_IF_LOCKED == (int)LEASE_IF_LOCKED &&
-                  (int)WIRE_IF_FREE == (int)LEASE_IF_FREE &&
-                  (int)WIRE_IF_HELD == (int)LEASE_IF_HELD,
-              "conditions have the same numbers on both sides");
-static_assert((int)WIRE_SEQUENCE_DIGITS == (int)LEASE_SEQUENCE_DIGITS,
-              "numbers have the same length on both sides");
-static_assert((int)WIRE_PRINCIPAL_MAX == (int)LEASE_PRINCIPAL_MAX,
-              "lease/ accepts the principals that the parser accepts");
-static_assert((int)WIRE_PARTNERS_MAX == (int)GROUP_CELLS_MAX,
-              "a client may have a session in each cell");
-
 /* ----------------------------------------------------------------- requests */
 
-static struct lease_guard guard_of(const struct wire_guard *guard)
+static struct lease_guard guard_of(const struct lease_guard *guard)
 {
     return (struct lease_guard){
-        .path = gateway_bytes(guard->name),
+        .path = guard->path,
         .token = guard->token,
         .mode = guard->token == 0
                     ? (enum lease_mode)0
-                    : (guard->mode == WIRE_SHARED ? LEASE_SHARED : LEASE_EXCLUSIVE),
+                    : (guard->mode == LEASE_SHARED ? LEASE_SHARED : LEASE_EXCLUSIVE),
     };
 }
 
 void gateway_take_write(const struct wire_request *in, struct service_request *out)
 {
     for (unsigned i = 0; i < LEASE_RIGHTS; i++) {
-        out->acl[i] = gateway_bytes(in->acl[i]);
+        out->acl[i] = in->acl[i];
     }
     out->guard = guard_of(&in->guard);
     out->ttl_ms = in->ttl_ms;
@@ -52,9 +36,9 @@ static void take_operation(const struct wire_request *in, struct service_request
 {
     *out = (struct service_request){
         .op = in->method,
-        .name = gateway_bytes(in->name),
-        .kind = gateway_kind(in->kind),
-        .content = in->has_content ? gateway_bytes(in->content) : bytes_of(NULL, 0),
+        .name = in->name,
+        .kind = in->kind,
+        .content = in->has_content ? in->content : bytes_of(NULL, 0),
         .if_generation = in->if_generation,
         .if_instance = in->if_instance,
     };
@@ -67,12 +51,12 @@ void gateway_take_txn(struct gateway *g, const struct wire_request *in,
     const uint32_t operations = in->then_count + in->otherwise_count;
     assert(in->conditions_count + operations <= LEASE_TXN_MAX);
     for (uint32_t i = 0; i < in->conditions_count; i++) {
-        const struct wire_condition *condition = &in->conditions[i];
+        const struct lease_condition *condition = &in->conditions[i];
         g->conditions[i] = (struct lease_condition){
             .test = (enum lease_test)condition->test,
-            .path = gateway_bytes(condition->name),
+            .path = condition->path,
             .number = condition->number,
-            .content = gateway_bytes(condition->content),
+            .content = condition->content,
             .guard = guard_of(&condition->guard),
         };
     }
@@ -83,9 +67,9 @@ void gateway_take_txn(struct gateway *g, const struct wire_request *in,
     assert(in->partners_count <= GROUP_CELLS_MAX);
     for (uint32_t i = 0; i < in->partners_count; i++) {
         const struct wire_partner *partner = &in->partners[i];
-        g->partners[i] = (struct service_partner){.cell = partner->cell,
+        g->partners[i] = (struct wire_partner){.cell = partner->cell,
                                                   .session = partner->session,
-                                                  .secret = gateway_bytes(partner->secret)};
+                                                  .secret = partner->secret};
     }
     g->txn = (struct service_txn){
         .conditions = g->conditions,
@@ -94,7 +78,7 @@ void gateway_take_txn(struct gateway *g, const struct wire_request *in,
         .then_count = in->then_count,
         .otherwise = g->operations + in->then_count,
         .otherwise_count = in->otherwise_count,
-        .coordinating_name = gateway_bytes(in->home),
+        .coordinating_name = in->home,
         .partners = g->partners,
         .partners_count = in->partners_count,
     };
@@ -103,13 +87,13 @@ void gateway_take_txn(struct gateway *g, const struct wire_request *in,
 
 /* ------------------------------------------------------------------ results */
 
-struct wire_text gateway_numbered(const struct gateway *g, struct bytes path, uint64_t instance,
+struct bytes gateway_numbered(const struct gateway *g, struct bytes path, uint64_t instance,
                                   char ret_name[GATEWAY_NAME_MAX])
 {
     if (path.size > LEASE_PATH_MAX - LEASE_SEQUENCE_DIGITS) {
         return gateway_text(""); /* Another command under the request number of this one. */
     }
-    struct wire_text name = gateway_name(g, path, ret_name);
+    struct bytes name = gateway_name(g, path, ret_name);
     const char *slash = path.size == 0 ? "/" : "";
     const int size = snprintf(ret_name + name.size, GATEWAY_NAME_MAX - name.size, "%s%0*llu",
                               slash, (int)LEASE_SEQUENCE_DIGITS, (unsigned long long)instance);
@@ -153,10 +137,10 @@ void gateway_put_txn(struct gateway *g, const struct service_reply *in, struct w
         }
         g->results[i] = (struct wire_result){
             .has_stat = result.stat.instance != 0,
-            .stat = gateway_stat(&result.stat),
+            .stat = result.stat,
             .created = result.created,
             .has_content = result.content.data != NULL,
-            .content = service_wire_text(result.content),
+            .content = result.content,
         };
         if (operation.sequential && result.created) {
             g->results[i].name =
@@ -177,7 +161,7 @@ struct wire_quota gateway_quota(struct gateway *g, const struct lease_quota *quo
 
 void gateway_put_more(struct gateway *g, const struct lease_more *more, struct wire_reply *out)
 {
-    out->owner = service_wire_text(more->owner);
+    out->owner = more->owner;
     out->ttl_ms = more->ttl_ms;
     if (more->has_quota) {
         g->quotas[0] = gateway_quota(g, &more->quota, g->names[0]);
@@ -203,18 +187,18 @@ static void explain_quota(struct gateway *g, const struct lease_quota *quota,
     const struct wire_quota *q = &g->quotas[0];
     g->quotas[0] = gateway_quota(g, quota, g->names[0]);
     out->quota = q;
-    const struct wire_text subject = q->principal.size > 0 ? q->principal : q->name;
+    const struct bytes subject = q->principal.size > 0 ? q->principal : q->name;
     char nodes[64] = "", bytes[64] = "";
-    if (q->nodes != WIRE_ANY) {
+    if (q->nodes != LEASE_ANY) {
         snprintf(nodes, sizeof nodes, "%llu of %llu nodes", (unsigned long long)q->used_nodes,
                  (unsigned long long)q->nodes);
     }
-    if (q->bytes != WIRE_ANY) {
+    if (q->bytes != LEASE_ANY) {
         snprintf(bytes, sizeof bytes, "%llu of %llu bytes", (unsigned long long)q->used_bytes,
                  (unsigned long long)q->bytes);
     }
     snprintf(g->message, sizeof g->message, "the quota of %.*s is reached: %s%s%s are used",
-             (int)subject.size, subject.data, nodes,
+             (int)subject.size, subject.chars, nodes,
              nodes[0] != '\0' && bytes[0] != '\0' ? " and " : "", bytes);
     out->message = gateway_text(g->message);
 }
@@ -267,23 +251,23 @@ static void explain_element(struct gateway *g, const struct service_reply *in,
                             const struct lease_txn_result *result, struct wire_reply *out)
 {
     char why[GATEWAY_MESSAGE_MAX];
-    const struct wire_text reason =
+    const struct bytes reason =
         out->message.size > 0 ? out->message : gateway_text(wire_error_text(out->error));
     const struct bytes path = refused_path(in, result);
     /* A name that is too long may be the reason. */
-    const struct wire_text name = path.data == NULL || path.size > LEASE_PATH_MAX
+    const struct bytes name = path.data == NULL || path.size > LEASE_PATH_MAX
                                       ? gateway_text("")
                                       : gateway_name(g, path, g->names[1]);
     assert(reason.size < sizeof why);
-    memcpy(why, reason.data, reason.size);
+    memcpy(why, reason.chars, reason.size);
     out->refused_part = gateway_text(section_name(result->refused));
     out->refused_place = result->index;
     const int size =
         snprintf(g->message, sizeof g->message, "%s[%lu]%s%.*s: %.*s",
                  section_name(result->refused), (unsigned long)result->index,
-                 name.size > 0 ? ", " : "", (int)name.size, name.data, (int)reason.size, why);
+                 name.size > 0 ? ", " : "", (int)name.size, name.chars, (int)reason.size, why);
     assert(size > 0 && (size_t)size < sizeof g->message);
-    out->message = (struct wire_text){.data = g->message, .size = (size_t)size};
+    out->message = (struct bytes){.chars = g->message, .size = (size_t)size};
 }
 
 void gateway_put_reason(struct gateway *g, const struct service_reply *in,

@@ -6,37 +6,22 @@
 
 #include <assert.h>
 
-static_assert((int)WIRE_WATCHES_MAX == (int)SERVICE_WATCHES_PAGE,
-              "the service accepts what the parser accepts");
-static_assert((int)SERVICE_INVALIDATE_MAX <= (int)WIRE_INVALIDATE_MAX &&
-                  (int)SERVICE_INVALIDATE_MAX <= (int)LEASE_LIST_MAX,
+static_assert((int)WIRE_INVALIDATE_MAX <= (int)LEASE_LIST_MAX,
               "there is room for the names of an invalidation");
-static_assert((int)WIRE_SCOPE_NODE == (int)SERVICE_SCOPE_NODE &&
-                  (int)WIRE_SCOPE_CHILDREN == (int)SERVICE_SCOPE_CHILDREN &&
-                  (int)WIRE_SCOPE_SUBTREE == (int)SERVICE_SCOPE_SUBTREE,
-              "scopes have the same numbers on both sides");
-static_assert((int)WIRE_WATCH_CONTENT == (int)SERVICE_WATCH_CONTENT &&
-                  (int)WIRE_WATCH_CHILD == (int)SERVICE_WATCH_CHILD &&
-                  (int)WIRE_WATCH_ACL == (int)SERVICE_WATCH_ACL &&
-                  (int)WIRE_WATCH_LOCK == (int)SERVICE_WATCH_LOCK &&
-                  (int)WIRE_WATCH_DELETE == (int)SERVICE_WATCH_DELETE &&
-                  (int)WIRE_WATCH_CONFLICT == (int)SERVICE_WATCH_CONFLICT &&
-                  (int)WIRE_WATCHED_ALL == (int)SERVICE_WATCH_ALL,
-              "watched changes have the same bits on both sides");
 
 /* ----------------------------------------------------------------- requests */
 
 void gateway_take_watches(struct gateway *g, const struct wire_request *in,
                           struct service_request *out)
 {
-    assert(in->watches_count <= SERVICE_WATCHES_PAGE);
-    assert(in->unwatch_count <= SERVICE_WATCHES_PAGE);
+    assert(in->watches_count <= WIRE_WATCHES_MAX);
+    assert(in->unwatch_count <= WIRE_WATCHES_MAX);
     for (uint32_t i = 0; i < in->watches_count; i++) {
         const struct wire_watch *w = &in->watches[i];
-        g->watches[i] = (struct service_watch){
+        g->watches[i] = (struct wire_watch){
             .watch = w->watch,
-            .name = gateway_bytes(w->name),
-            .scope = (enum service_scope)w->scope,
+            .name = w->name,
+            .scope = (enum wire_scope)w->scope,
             .watched = w->watched,
             .from = w->from,
             .if_instance = w->if_instance,
@@ -111,24 +96,24 @@ static struct wire_event event_of(struct gateway *g, const struct service_event 
         .first_revision = in->first_revision,
         .count = in->count,
         .name = gateway_name(g, e->path, g->names[0]),
-        .kind = e->kind == LEASE_DIRECTORY ? WIRE_DIRECTORY : WIRE_FILE,
+        .kind = e->kind,
         .instance = e->instance,
         .modified_ms = e->wall_ms,
         .generation = e->generation,
         .size = e->content_size,
         .ephemeral = e->ephemeral,
         .session = e->session,
-        .mode = service_wire_mode(e->mode),
+        .mode = e->mode,
         .token = e->token,
         .failed = e->failed,
         .delay_ms = e->delay_ms,
         .wants_content = in->content && gives_content(e),
         .has_content = in->content && e->has_content,
-        .content = service_wire_text(e->content),
+        .content = e->content,
         .wants_old = in->old && gives_old(e),
         .has_old = in->old && e->has_old,
-        .old = service_wire_text(e->old),
-        .principal = service_wire_text(e->principal),
+        .old = e->old,
+        .principal = e->principal,
         .cursor = cursor_of(in),
     };
 }
@@ -136,7 +121,7 @@ static struct wire_event event_of(struct gateway *g, const struct service_event 
 static void put_invalidate(struct gateway *g, const struct service_event *in,
                            struct wire_notification *out)
 {
-    assert(in->names_count <= SERVICE_INVALIDATE_MAX);
+    assert(in->names_count <= WIRE_INVALIDATE_MAX);
     for (uint32_t i = 0; i < in->names_count; i++) {
         g->invalid[i] = gateway_name(g, in->names[i], g->names[i]);
     }

@@ -42,8 +42,7 @@ static void add_memory(const struct loop *l, struct budget_report *report)
     }
     struct wire_budget *row =
         budget_report_add(report, "memory", used, used + left, /* user= */ NULL);
-    row->user = service_wire_text(
-        bytes_equal(use.largest, ZNODE_PRINCIPAL) ? ZK_TEXT("zookeeper") : use.largest);
+    row->user = bytes_equal(use.largest, ZNODE_PRINCIPAL) ? ZK_TEXT("zookeeper") : use.largest;
     row->user_amount = use.largest_bytes;
 }
 
@@ -58,7 +57,7 @@ void loop_put_budgets(struct loop *l, struct bytes principal, bool identified,
     const bool shows_users = service_shows_users(l->service, principal, identified);
     for (uint32_t i = 0; i < report->count && !shows_users; i++) {
         struct wire_budget *row = &report->rows[i];
-        if (!bytes_equal(bytes_of(row->user.data, row->user.size), principal)) {
+        if (!bytes_equal(row->user, principal)) {
             row->user.size = 0;
         }
         row->host.size = 0;

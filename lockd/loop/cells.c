@@ -238,7 +238,7 @@ static const char *replica_name(struct loop *l, uint64_t client)
 
 static bool reads_map(const struct loop *l, const struct wire_request *request)
 {
-    const struct bytes name = bytes_of(request->name.data, request->name.size);
+    const struct bytes name = request->name;
     return request->method == OP_NODE_GET && request->level == WIRE_STALE &&
            group_is_word(name, "/ls/local/" GROUP_FILE) &&
            lease_group_map(service_state(l->service)) != NULL;
@@ -248,7 +248,7 @@ static bool may_order(const struct loop *l, const char *name, const struct wire_
 {
     struct group_order order;
     const bool decoded =
-        group_order_decode(bytes_of(request->content.data, request->content.size), &order);
+        group_order_decode(request->content, &order);
     return (decoded && group_is_question(&order)) ||
            (service_is_replica(l->service, bytes_of(name, strlen(name))) &&
             !(decoded && order.step == GROUP_CONFIRM));
@@ -309,7 +309,7 @@ void loop_take_relay(struct loop *l, uint64_t now_ms, uint64_t client, uint64_t 
         return;
     }
     const char *principal = replica != NULL ? replica : clients_principal(l->clients, client);
-    const struct bytes content = bytes_of(request->content.data, request->content.size);
+    const struct bytes content = request->content;
     struct service_reply reply = {.op = OP_GROUP_RELAY};
     struct twophase_message message;
     struct wire_reply wire;

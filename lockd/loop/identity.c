@@ -59,7 +59,7 @@ void loop_use_credential(struct loop *l, uint64_t client, const struct credentia
     look_up(l, identity, ret_reply);
 }
 
-static void take_credential(struct loop *l, uint64_t client, struct wire_text text,
+static void take_credential(struct loop *l, uint64_t client, struct bytes text,
                             struct service_reply *ret_reply)
 {
     struct credential_digest digest;
@@ -71,7 +71,7 @@ static void take_credential(struct loop *l, uint64_t client, struct wire_text te
                     trace_text("port", clients_port_principal(l->clients, client)));
         refuse(ret_reply, "credentials are accepted only over TLS or the local socket; others may "
                           "have read this one, so revoke it");
-    } else if (!credential_parse(text.data, text.size, &digest)) {
+    } else if (!credential_parse(text.chars, text.size, &digest)) {
         refuse(ret_reply, "this is not a credential; \"lockctl credential create\" prints one");
     } else {
         loop_use_credential(l, client, &digest, ret_reply);
@@ -129,8 +129,8 @@ bool loop_identify(struct loop *l, uint64_t client, uint64_t tag,
     }
     reply.op = request->method;
     gateway_reply(l->gateway, &reply, clients_port_principal(l->clients, client), &wire);
-    wire.identity.data = identity_name(l, client);
-    wire.identity.size = strlen(wire.identity.data);
+    wire.identity.chars = identity_name(l, client);
+    wire.identity.size = strlen(wire.identity.chars);
     wire.is_operator = reply.outcome == SERVICE_DONE &&
                        identity_is_own(identities_find(clients_identities(l->clients), client)) &&
                        service_lists_operator(l->service, reply.principal);

@@ -128,7 +128,7 @@ static void refuse(struct loop *l, uint64_t client, uint64_t tag, const char *pr
              principal, refusal->per_second, unit_of(refusal->kind));
     struct wire_reply reply = {.method = method,
                                .error = WIRE_OVERLOADED,
-                               .message = {.data = message, .size = strlen(message)},
+                               .message = {.chars = message, .size = strlen(message)},
                                .retry_ms = refusal->retry_ms};
     loop_reply(l, client, tag, &reply);
     loop_log_limit(principal, refusal, "refused_before");

@@ -6,9 +6,9 @@
 
 #include <string.h>
 
-static struct wire_text text_of(const char *text)
+static struct bytes text_of(const char *text)
 {
-    return (struct wire_text){.data = text, .size = strlen(text)};
+    return (struct bytes){.chars = text, .size = strlen(text)};
 }
 
 uint32_t loop_list_group_links(const struct loop *l, struct wire_group_link *ret_links)

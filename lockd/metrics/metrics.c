@@ -133,14 +133,14 @@ static void put_cell(struct scrape *s)
 enum { LABEL_MAX = 2 * GROUP_NAME_MAX + 1 };
 
 /* The name of a group or a cell is printable ASCII, but may contain quotes and backslashes. */
-static const char *escape_name(struct wire_text name, char ret_label[LABEL_MAX])
+static const char *escape_name(struct bytes name, char ret_label[LABEL_MAX])
 {
     char *at = ret_label;
     for (size_t i = 0; i < name.size && i < GROUP_NAME_MAX; i++) {
-        if (name.data[i] == '"' || name.data[i] == '\\') {
+        if (name.chars[i] == '"' || name.chars[i] == '\\') {
             *at++ = '\\';
         }
-        *at++ = name.data[i];
+        *at++ = name.chars[i];
     }
     *at = '\0';
     return ret_label;

@@ -16,11 +16,18 @@
 #include <stdint.h>
 #include <string.h>
 
-/* Borrowed, never owned.  `data` may be NULL when `size` is 0. */
+/* Text or binary data, not necessarily followed by a NUL.  Borrowed, never owned.  `data` may be
+ * NULL when `size` is 0. */
 struct bytes {
-    const uint8_t *data;
+    union {
+        const uint8_t *data;
+        const char *chars; /* The same pointer, for functions that take text. */
+    };
     size_t size;
 };
+
+/* Initialises a struct bytes with a string literal, without its NUL. */
+#define BYTES_LITERAL(literal) {.chars = "" literal, .size = sizeof(literal) - 1}
 
 static inline struct bytes bytes_of(const void *data, size_t size)
 {

@@ -14,7 +14,7 @@
 
 enum { CONTENT = 256 };
 
-#define LITERAL(text) ((struct wire_text){.data = (text), .size = sizeof(text) - 1})
+#define LITERAL(text) ((struct bytes){.chars = (text), .size = sizeof(text) - 1})
 
 #define TEXT_64 "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 #define TEXT_255                                                                               \
@@ -24,7 +24,7 @@ enum { CONTENT = 256 };
     "\"/ls/local/service/web/config\",\"content\":\"" TEXT_255 last "\"}}"
 
 struct text {
-    struct wire_text line;
+    struct bytes line;
     struct wire_memory memory;
     struct wire_buffer out;
     const struct wire_reply *reply;
@@ -68,7 +68,7 @@ static void print_event(void *context)
 
 int main(void)
 {
-    const struct wire_text content = LITERAL(TEXT_255 "f");
+    const struct bytes content = LITERAL(TEXT_255 "f");
     const struct wire_reply reply = {.id = LITERAL("1234"),
                                      .method = OP_NODE_GET,
                                      .has_position = true,
@@ -77,12 +77,12 @@ int main(void)
                                      .slot = 23456,
                                      .position = 12,
                                      .has_stat = true,
-                                     .stat = {.kind = WIRE_FILE,
+                                     .stat = {.kind = LEASE_FILE,
                                               .instance = 345,
-                                              .generation = 67,
+                                              .content_generation = 67,
                                               .checksum = 0x9555e8555c62dcfd,
                                               .revision = 123455,
-                                              .modified_ms = 1795263147843,
+                                              .modified_wall_ms = 1795263147843,
                                               .size = CONTENT},
                                      .has_content = true,
                                      .content = content};
@@ -90,7 +90,7 @@ int main(void)
                                      .revision = 123456,
                                      .count = 1,
                                      .name = LITERAL("/ls/local/service/web/config"),
-                                     .kind = WIRE_FILE,
+                                     .kind = LEASE_FILE,
                                      .instance = 345,
                                      .modified_ms = 1795263147843,
                                      .generation = 67,
@@ -111,7 +111,7 @@ int main(void)
         .name = "json-print-event", .count = 2000, .run = print_event, .context = &t});
     bench(&(struct bench){
         .name = "json-print-get", .count = 2000, .run = print_reply, .context = &t});
-    t.line = (struct wire_text){.data = t.out.data, .size = t.out.size - 1};
+    t.line = (struct bytes){.chars = t.out.data, .size = t.out.size - 1};
     bench(&(struct bench){
         .name = "json-read-get", .count = 2000, .run = read_reply, .context = &t});
 

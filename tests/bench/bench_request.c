@@ -113,7 +113,7 @@ static void settle(struct cell *c)
             if (c->threads) {
                 message_pack_reply(c->replies, &reply);
             } else {
-                reply.id = (struct wire_text){.data = "1234", .size = 4};
+                reply.id = (struct bytes){.chars = "1234", .size = 4};
                 wire_print_reply(&c->out, &reply);
             }
             c->answers++;
@@ -147,7 +147,7 @@ static void await_master(struct cell *c)
 
 static void parse_line(struct cell *c, const char *text, struct wire_request *ret_request)
 {
-    const struct wire_text line = {.data = text, .size = strlen(text)};
+    const struct bytes line = {.chars = text, .size = strlen(text)};
     struct wire_refusal refusal;
     const bool parsed = wire_parse_request(&c->memory, line, ret_request, &refusal);
     assert(parsed);

@@ -144,13 +144,13 @@ static void read_answer(struct cell *c, const struct service_reply *reply)
     char detail[WIRE_DETAIL_MAX];
     struct wire_reply translated;
     gateway_reply(gateway, reply, "local", &translated);
-    translated.id = (struct wire_text){.data = c->requests[reply->tag].id,
+    translated.id = (struct bytes){.chars = c->requests[reply->tag].id,
                                        .size = c->requests[reply->tag].id_size};
     wire_print_reply(&out, &translated);
     assert(out.size > 0 && memchr(out.data, '\n', out.size) == out.data + out.size - 1);
-    const struct wire_text line = {.data = out.data, .size = out.size - 1};
+    const struct bytes line = {.chars = out.data, .size = out.size - 1};
     if (!wire_parse_reply(&memory, c->requests[reply->tag].method, line, &answer, detail)) {
-        fprintf(stderr, "%.*s: %s\n", (int)line.size, line.data, detail);
+        fprintf(stderr, "%.*s: %s\n", (int)line.size, line.chars, detail);
         abort();
     }
     wire_memory_free(&memory);
@@ -166,7 +166,7 @@ static void read_event(const struct service_event *event)
     struct wire_notification translated;
     gateway_event(gateway, event, "local", &translated);
     wire_print_notification(&out, &translated);
-    const struct wire_text line = {.data = out.data, .size = out.size - 1};
+    const struct bytes line = {.chars = out.data, .size = out.size - 1};
     const bool parsed = wire_parse_notification(&memory, line, &parsed_event, detail);
     assert(parsed && parsed_event.notice != WIRE_NO_NOTICE);
     wire_memory_free(&memory);

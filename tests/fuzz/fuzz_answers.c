@@ -12,10 +12,10 @@
 #include "lockd/http/page/page.h"
 #include "tests/unit/lockd/http/well_formed.h"
 
-static struct wire_text line_of(const struct wire_buffer *b)
+static struct bytes line_of(const struct wire_buffer *b)
 {
     assert(!b->failed && b->size > 0 && b->data[b->size - 1] == '\n');
-    return (struct wire_text){.data = b->data, .size = b->size - 1};
+    return (struct bytes){.chars = b->data, .size = b->size - 1};
 }
 
 static void assert_same(struct wire_buffer *a, struct wire_buffer *b)
@@ -40,7 +40,7 @@ static void show(const struct wire_status *status, const struct wire_overview *o
     wire_buffer_free(&page);
 }
 
-static void read_reply(struct wire_memory *memory, enum operation method, struct wire_text line)
+static void read_reply(struct wire_memory *memory, enum operation method, struct bytes line)
 {
     struct wire_reply reply;
     char detail[WIRE_DETAIL_MAX] = "";
@@ -74,7 +74,7 @@ static void print(struct wire_buffer *b, const struct wire_notification *n)
     }
 }
 
-static void read_notification(struct wire_memory *memory, struct wire_text line)
+static void read_notification(struct wire_memory *memory, struct bytes line)
 {
     struct wire_notification n;
     char detail[WIRE_DETAIL_MAX] = "";
@@ -107,7 +107,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct wire_memory memory = {.root = NULL};
     if (size > 0) {
-        const struct wire_text line = {.data = (const char *)data + 1, .size = size - 1};
+        const struct bytes line = bytes_of(data + 1, size - 1);
         read_reply(&memory, methods[data[0] % (sizeof methods / sizeof *methods)], line);
         read_notification(&memory, line);
     }

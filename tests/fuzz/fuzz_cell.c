@@ -13,7 +13,7 @@ static void send_request(struct cell *c, const struct wire_request *request)
     struct service_request translated;
     c->requests[c->count].method = request->method;
     c->requests[c->count].id_size = request->id.size;
-    memcpy(c->requests[c->count].id, request->id.data, request->id.size);
+    memcpy(c->requests[c->count].id, request->id.chars, request->id.size);
     gateway_request(gateway, request, /* client= */ 1, /* tag= */ c->count++, "local",
                     &translated);
     service_request(c->service, c->now_ms, &translated);
@@ -33,7 +33,7 @@ static void read_lines(struct cell *c, struct bytes input)
             pass(c, (uint64_t)*at * (uint64_t)*at);
             at++;
         }
-        const struct wire_text line = {.data = at, .size = (size_t)(line_end - at)};
+        const struct bytes line = {.chars = at, .size = (size_t)(line_end - at)};
         if (wire_parse_request(&memory, line, &request, &refusal)) {
             send_request(c, &request);
         }

@@ -31,7 +31,7 @@ struct client {
     struct lockd_watch *watch;
 };
 
-static const struct wire_text name = {.data = "/ls/local/f", .size = 11};
+static const struct bytes name = {.chars = "/ls/local/f", .size = 11};
 
 /* ------------------------------------------------------------------- the driver */
 
@@ -79,7 +79,7 @@ static void drive(struct client *c)
     const struct engine_request *request = engine_request(c->engine);
     if (c->link != 0 && request->link == c->link && request->output.size > 0) {
         const size_t size = request->output.size;
-        wire_append(&c->sent, request->output.data, size);
+        wire_append(&c->sent, request->output.chars, size);
         engine_sent(c->engine, c->now_ms, c->link, size);
         take_events(c);
     }
@@ -105,12 +105,12 @@ static void pass(struct client *c, uint64_t ms)
 /* ------------------------------------------------------------------- the server */
 
 /* The id of the oldest unanswered request.  It counts as answered from then on. */
-static struct wire_text next_id(struct client *c)
+static struct bytes next_id(struct client *c)
 {
     static const char key[] = "\"id\":";
     const size_t left = c->sent.size - c->answered;
     if (left == 0) {
-        return (struct wire_text){.data = "0", .size = 1};
+        return (struct bytes){.chars = "0", .size = 1};
     }
     const char *from = c->sent.data + c->answered;
     const char *at = memmem(from, left, key, sizeof key - 1);
@@ -118,7 +118,7 @@ static struct wire_text next_id(struct client *c)
     assert(at != NULL && newline != NULL && at < newline); /* The client sends whole lines. */
     at += sizeof key - 1;
     c->answered += (size_t)(newline - from) + 1;
-    return (struct wire_text){.data = at, .size = strcspn(at, ",}")};
+    return (struct bytes){.chars = at, .size = strcspn(at, ",}")};
 }
 
 static void receive(struct client *c, const void *data, size_t size)
@@ -142,10 +142,10 @@ static void receive_line(struct client *c, struct reader *r)
         if (mark == NULL) {
             return;
         }
-        const struct wire_text id = next_id(c);
+        const struct bytes id = next_id(c);
         char copy[WIRE_ID_MAX];
         const size_t size = id.size < sizeof copy ? id.size : sizeof copy;
-        memcpy(copy, id.data, size);
+        memcpy(copy, id.chars, size);
         receive(c, copy, size);
     }
 }
@@ -170,23 +170,23 @@ static void begin_call(struct client *c, uint32_t which)
             .name = name,
             .has_content = is_put,
             .content = name,
-            .mode = WIRE_EXCLUSIVE,
+            .mode = LEASE_EXCLUSIVE,
             /* A put with a token proclaims, which needs a session. */
             .token = is_put && c->session == NULL ? 0 : 7,
-            .if_generation = WIRE_ANY,
-            .if_instance = WIRE_ANY};
+            .if_generation = LEASE_ANY,
+            .if_instance = LEASE_ANY};
         const bool in_session = which < 2 || is_put;
         rc = engine_call(c->engine, c->now_ms, in_session ? c->session : NULL, &request, 5000,
                          on_done, call);
     } else if (which == METHODS && c->session != NULL) {
         struct lockd_lock *lock = NULL;
-        rc = engine_acquire(c->session, c->now_ms, name.data, NULL, 5000, on_done, call, &lock);
+        rc = engine_acquire(c->session, c->now_ms, name.chars, NULL, 5000, on_done, call, &lock);
     } else if (which == METHODS + 1 && c->session != NULL) {
         struct lockd_handle *handle = NULL;
-        rc = engine_open(c->session, c->now_ms, name.data, NULL, 5000, on_done, call, &handle);
+        rc = engine_open(c->session, c->now_ms, name.chars, NULL, 5000, on_done, call, &handle);
     } else if (which == METHODS + 2 && c->watch == NULL) {
         const struct lockd_watch_options options = {.size = sizeof options, .told = on_told};
-        rc = engine_watch(c->engine, c->now_ms, name.data, &options, 5000, on_done, call,
+        rc = engine_watch(c->engine, c->now_ms, name.chars, &options, 5000, on_done, call,
                           &c->watch);
     } else if (which > METHODS + 2 && c->session == NULL) {
         const struct lockd_session_options options = {

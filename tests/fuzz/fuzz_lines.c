@@ -74,7 +74,7 @@ static void on_request(void *context, uint64_t now_ms, uint64_t client, uint64_t
     (void)now_ms;
     (void)client;
     wire_print_request(&seen, request);
-    wire_append(&seen, request->id.data, request->id.size);
+    wire_append(&seen, request->id.chars, request->id.size);
     assert(waiting_count < WAITING_MAX);
     waiting[waiting_count++] = tag;
 }
@@ -83,7 +83,7 @@ static void on_request(void *context, uint64_t now_ms, uint64_t client, uint64_t
 static void answer_all(void)
 {
     for (uint32_t i = 0; i < waiting_count; i++) {
-        struct wire_text id;
+        struct bytes id;
         const struct wire_buffer *out = conn_reply_begin(conns, connected, waiting[i], &id);
         assert(out != NULL && id.size > 0);
         conn_reply_end(conns, connected, waiting[i]);
@@ -154,7 +154,7 @@ static void check_print(const struct wire_request *request)
     struct wire_refusal refusal;
     wire_print_request(&first, request);
     assert(first.size > 0 && first.data[first.size - 1] == '\n');
-    const struct wire_text line = {.data = first.data, .size = first.size - 1};
+    const struct bytes line = {.chars = first.data, .size = first.size - 1};
     const bool parsed = wire_parse_request(&memory, line, &again, &refusal);
     assert(parsed);
     wire_print_request(&second, &again);
@@ -164,18 +164,18 @@ static void check_print(const struct wire_request *request)
     wire_memory_free(&memory);
 }
 
-static void read_line(struct wire_memory *memory, struct wire_text line,
+static void read_line(struct wire_memory *memory, struct bytes line,
                       struct wire_buffer *requests, struct wire_buffer *refusals)
 {
     struct wire_request request;
     struct wire_refusal refusal;
-    line.size -= line.size > 0 && line.data[line.size - 1] == '\r';
+    line.size -= line.size > 0 && line.chars[line.size - 1] == '\r';
     if (line.size == 0) {
         return;
     }
     if (wire_parse_request(memory, line, &request, &refusal)) {
         wire_print_request(requests, &request);
-        wire_append(requests, request.id.data, request.id.size);
+        wire_append(requests, request.id.chars, request.id.size);
         check_print(&request);
     } else {
         assert(refusal.error != WIRE_OK && refusal.detail[0] != 0);
@@ -193,7 +193,7 @@ static void read_by_line(struct bytes bytes)
     for (const char *newline;
          at < end && (newline = memchr(at, '\n', (size_t)(end - at))) != NULL;
          at = newline + 1) {
-        read_line(&memory, (struct wire_text){.data = at, .size = (size_t)(newline - at)},
+        read_line(&memory, (struct bytes){.chars = at, .size = (size_t)(newline - at)},
                   &requests, &refusals);
     }
     assert(requests.size == seen.size && refusals.size == sent.size);

@@ -10,7 +10,7 @@
 #include "lockd/clients/origin.h"
 #include "paxos/base/hex.h"
 
-static void check(const struct origin *origin, struct wire_text line)
+static void check(const struct origin *origin, struct bytes line)
 {
     static const struct config config = {
         .replica = 1,
@@ -21,7 +21,7 @@ static void check(const struct origin *origin, struct wire_text line)
     char detail[WIRE_DETAIL_MAX];
     uint32_t port = 0;
     origin_print(origin, &printed);
-    assert(printed.size == line.size + 1 && memcmp(printed.data, line.data, line.size) == 0);
+    assert(printed.size == line.size + 1 && memcmp(printed.data, line.chars, line.size) == 0);
     wire_buffer_free(&printed);
     if (origin_find_port(origin, /* link_has_tls= */ false, &config, &port, detail)) {
         assert(port == 0 && !origin->has_credential && origin->certificates.size == 0);
@@ -37,7 +37,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct origin origin;
     assert(digits != NULL && scratch != NULL);
     hex_encode(data, size, digits);
-    const struct wire_text line = {.data = digits, .size = 2 * size};
+    const struct bytes line = {.chars = digits, .size = 2 * size};
     if (origin_parse(line, scratch, &origin)) {
         check(&origin, line);
     }

@@ -95,7 +95,7 @@ static bool is_path(struct bytes path)
     return path.size <= LEASE_PATH_MAX && depth <= LEASE_DEPTH_MAX;
 }
 
-static void check_base64(struct wire_text text)
+static void check_base64(struct bytes text)
 {
     char *bytes = malloc(wire_base64_bound(text.size) + 1);
     size_t size = 0;
@@ -103,25 +103,25 @@ static void check_base64(struct wire_text text)
     if (wire_base64_decode(text, bytes, &size)) {
         struct wire_buffer b = {.data = NULL};
         assert(size <= wire_base64_bound(text.size));
-        wire_put_base64(&b, wire_text_of(bytes, size));
+        wire_put_base64(&b, bytes_of(bytes, size));
         assert(b.size == text.size + 2 && b.data[0] == '"');
-        assert(text.size == 0 || memcmp(b.data + 1, text.data, text.size) == 0);
+        assert(text.size == 0 || memcmp(b.data + 1, text.chars, text.size) == 0);
         wire_buffer_free(&b);
     }
     free(bytes);
 }
 
-static void check_sequencer(struct wire_text text)
+static void check_sequencer(struct bytes text)
 {
-    struct wire_text name;
-    enum wire_mode mode;
+    struct bytes name;
+    enum lease_mode mode;
     uint64_t token;
     if (wire_parse_sequencer(text, &name, &mode, &token)) {
         char rest[64]; /* The text after the name. */
         const int size = snprintf(rest, sizeof rest, ":%s:%llu", wire_mode_name(mode),
                                   (unsigned long long)token);
-        assert(name.data == text.data && token <= WIRE_NUMBER_MAX);
-        assert(wire_text_is(wire_text_of(text.data + name.size, text.size - name.size), rest,
+        assert(name.chars == text.chars && token <= WIRE_NUMBER_MAX);
+        assert(wire_text_is(bytes_of(text.chars + name.size, text.size - name.size), rest,
                             (size_t)size));
     }
 }
@@ -129,7 +129,7 @@ static void check_sequencer(struct wire_text text)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct bytes input = bytes_of(data, size);
-    const struct wire_text text = wire_text_of((const char *)data, size);
+    const struct bytes text = bytes_of((const char *)data, size);
     assert(wire_is_text(text) == is_text(input));
     assert((lease_path_check(input) == LEASE_OK) == is_path(input));
     for (size_t max = 0; max < size && is_text(input); max++) {

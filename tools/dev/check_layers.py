@@ -149,7 +149,7 @@ TABLE = (
     ("libclient/shared/address/*", ["libclient/shared/address/*"],
      Except({"ev.h", "sqlite3.h", "xxhash.h", "jansson.h"})),
     ("libclient/shared/wire/wire.h",
-     ["libclient/shared/wire/names.h", "lease/api/reports.h", "lease/api/watch_cursor.h"],
+     ["libclient/shared/wire/names.h", "lease/api/reports.h", "lease/api/request.h"],
      Only(FIVE)),
     ("libclient/shared/wire/*",
      ["libclient/shared/wire/*", "lease/api/operation.h", "libclient/shared/nearest.h"],

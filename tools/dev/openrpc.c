@@ -101,7 +101,7 @@ static json_t *schema_of_nested(const struct wire_table *table, enum sender send
         return schema_of_value(&table->fields[0], sender);
     }
     const bool is_operation = table->select != NULL;
-    const char *name = is_operation ? "operation" : table->record_name + strlen("struct wire_");
+    const char *name = is_operation ? "operation" : strchr(table->record_name, '_') + 1;
     json_t *schema = is_operation ? schema_of_operation() : schema_of_object(table, sender);
     const json_t *known = json_object_get(schemas, name);
     if (strcmp(name, "reply") == 0 || (known != NULL && !json_equal(known, schema))) {

@@ -27,7 +27,7 @@ static const struct {
      "look for clients that don't read their replies, or raise queue_max_bytes"},
 };
 
-static int width(struct wire_text name)
+static int width(struct bytes name)
 {
     return name.size < NAME_MAX_SHOWN ? (int)name.size : NAME_MAX_SHOWN;
 }
@@ -35,7 +35,7 @@ static int width(struct wire_text name)
 static void name_user(const struct wire_budget *b, char ret_text[HEALTH_TEXT_MAX])
 {
     if (b->user.size > 0) {
-        snprintf(ret_text, HEALTH_TEXT_MAX, "the principal %.*s", width(b->user), b->user.data);
+        snprintf(ret_text, HEALTH_TEXT_MAX, "the principal %.*s", width(b->user), b->user.chars);
     } else {
         snprintf(ret_text, HEALTH_TEXT_MAX, "%s",
                  b->host.size > 0 ? "the clients without a known principal"
@@ -46,20 +46,20 @@ static void name_user(const struct wire_budget *b, char ret_text[HEALTH_TEXT_MAX
 static void add_shortage(struct health *h, uint64_t replica, const struct wire_budget *b,
                          const char *user)
 {
-    struct wire_text what = b->budget;
+    struct bytes what = b->budget;
     const char *advice = "look for a leak";
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         if (health_is(b->budget, texts[i].budget)) {
-            what = (struct wire_text){.data = texts[i].what, .size = strlen(texts[i].what)};
+            what = (struct bytes){.chars = texts[i].what, .size = strlen(texts[i].what)};
             advice = texts[i].advice;
         }
     }
     health_add(h, replica,
                "uses %" PRIu64 " of its %" PRIu64 " %.*s; the largest user, with %" PRIu64
                ", is %s%s%.*s: %s",
-               b->used, b->limit, width(what), what.data, b->user_amount, user,
+               b->used, b->limit, width(what), what.chars, b->user_amount, user,
                b->host.size > 0 ? ", mostly from " : "", width(b->host),
-               b->host.size > 0 ? b->host.data : "", advice);
+               b->host.size > 0 ? b->host.chars : "", advice);
 }
 
 void health_add_budgets(struct health *h, const struct wire_status *status)
@@ -76,7 +76,7 @@ void health_add_budgets(struct health *h, const struct wire_status *status)
             health_add(h, /* replica= */ 0,
                        "%s has %" PRIu64 " %.*s, but no right on any node: stop its program, or "
                        "revoke its certificate or credential",
-                       user, b->user_amount, width(b->budget), b->budget.data);
+                       user, b->user_amount, width(b->budget), b->budget.chars);
         }
     }
 }

@@ -197,8 +197,8 @@ static void add_replaced(struct health *h, const struct health_cell *cell)
     health_add(h, 0,
                "that cell is %.*s with the id %.*s, but the map has the id %s; start the right "
                "cell, and if it has new endpoints: lockctl group add ENDPOINTS",
-               health_width(other->cell), other->cell.data, health_width(other->cell_id),
-               other->cell_id.data, cell->id);
+               health_width(other->cell), other->cell.chars, health_width(other->cell_id),
+               other->cell_id.chars, cell->id);
 }
 
 static void add_cell(struct judgement *j, struct health_cell *cell)

@@ -131,32 +131,32 @@ static void add_contact(struct health *h, const struct wire_member *m, bool answ
         health_add(h, m->id,
                    "is running, but the master has no contact with it at %.*s: check the network "
                    "between them, and the logs of both",
-                   health_width(m->peer), m->peer.data);
+                   health_width(m->peer), m->peer.chars);
         return;
     }
     if (!m->heard && m->read_replica) {
         /* A new master can't tell whether it has ever run. */
         health_add(h, m->id,
                    "at %.*s is a read replica, and has no contact with the master" REPAIR REPLACE,
-                   health_width(m->peer), m->peer.data, m->id);
+                   health_width(m->peer), m->peer.chars, m->id);
         health_note_command(h, REPAIR);
         return;
     }
     if (!m->heard && m->learner) {
         health_add(h, m->id, "at %.*s was added and has not connected yet: start it there",
-                   health_width(m->peer), m->peer.data);
+                   health_width(m->peer), m->peer.chars);
         return;
     }
     if (!m->heard) {
         health_add(
             h, m->id,
             "at %.*s is down or cut off: the master has no contact with it" REPAIR REPLACE,
-            health_width(m->peer), m->peer.data, m->id);
+            health_width(m->peer), m->peer.chars, m->id);
     } else {
         health_add(h, m->id,
                    "at %.*s%s is down or cut off: its last message to the master was %.1f s "
                    "ago" REPAIR REPLACE,
-                   health_width(m->peer), m->peer.data, m->read_replica ? ", a read replica," : "",
+                   health_width(m->peer), m->peer.chars, m->read_replica ? ", a read replica," : "",
                    (double)m->heard_ms_ago / 1000, m->id);
     }
     health_note_command(h, REPAIR);
@@ -208,7 +208,7 @@ void health_add_state(struct health *h, const struct wire_status *status)
     }
     for (uint32_t i = 0; i < status->warnings_count; i++) {
         health_add(h, status->replica, "warns: %.*s", health_width(status->warnings[i]),
-                   status->warnings[i].data);
+                   status->warnings[i].chars);
     }
     health_add_budgets(h, status);
     if (status->receiving > 0) {
@@ -343,7 +343,7 @@ void health_judge_cell(struct health *h, const struct wire_status *master,
             health_add(h, 0,
                        "%s belongs to another cell, %.*s: clients given both may use either",
                        answer->endpoint, health_width(answer->status->cell),
-                       answer->status->cell.data);
+                       answer->status->cell.chars);
         } else if (answer->status != NULL && !answer->duplicate) {
             health_add_state(h, answer->status);
             if (!health_is_orphan(answer->status)) {

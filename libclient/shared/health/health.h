@@ -97,7 +97,7 @@ const char *health_word(enum health_verdict verdict);
  * and slots are 0, whatever they really are. */
 static inline bool health_is_withheld(const struct wire_status *status)
 {
-    return status->version.data != NULL && status->version.size == 0;
+    return status->version.chars != NULL && status->version.size == 0;
 }
 
 /* Whether a recovery seems to have left the replica behind.  Takes NULL. */

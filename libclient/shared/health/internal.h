@@ -94,19 +94,19 @@ void health_judge_without_master(struct health *h, const struct wire_status *mas
 
 /* Returns the precision with which to print the text by "%.*s".  A longer text would be
  * truncated anyway. */
-static inline int health_width(struct wire_text text)
+static inline int health_width(struct bytes text)
 {
     return text.size < HEALTH_TEXT_MAX ? (int)text.size : HEALTH_TEXT_MAX;
 }
 
-static inline bool health_same_text(struct wire_text a, struct wire_text b)
+static inline bool health_same_text(struct bytes a, struct bytes b)
 {
-    return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
+    return a.size == b.size && (a.size == 0 || memcmp(a.chars, b.chars, a.size) == 0);
 }
 
-static inline bool health_is(struct wire_text text, const char *word)
+static inline bool health_is(struct bytes text, const char *word)
 {
-    return health_same_text(text, (struct wire_text){.data = word, .size = strlen(word)});
+    return health_same_text(text, (struct bytes){.chars = word, .size = strlen(word)});
 }
 
 static inline bool health_link_works(const struct wire_group_link *link)

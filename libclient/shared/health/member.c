@@ -33,21 +33,21 @@ bool health_add_membership(struct health *h, const struct wire_status *master)
                    "the group %.*s has given this cell up as lost%s; stop it only after `lockctl "
                    "backup FILE`; unless a restored cell has replaced it, you get its data back if "
                    "you restore that and add it to the group",
-                   health_width(master->group), master->group.data,
+                   health_width(master->group), master->group.chars,
                    health_describe_znodes(master).text);
     } else if (master->group_given_up) {
         health_add(h, 0,
                    "the group %.*s has given this cell up as lost: stop it; unless a restored cell "
                    "has replaced it, you get its data back if you first take a backup, and then "
                    "restore that and add it to the group",
-                   health_width(master->group), master->group.data);
+                   health_width(master->group), master->group.chars);
     } else if (master->group_removed && !master->group_sealed && master->znodes > 0) {
         health_add(h, 0,
                    "the cell was removed from the group %.*s%s; keep it running while ZooKeeper's "
                    "clients use it; before you stop it, save its data with `lockctl backup FILE`, "
                    "or copy the znodes from its ZooKeeper port to a cell that has none: lockctl "
                    "--endpoints OTHER-CELL znode import HOST:PORT",
-                   health_width(master->group), master->group.data,
+                   health_width(master->group), master->group.chars,
                    health_describe_znodes(master).text);
         health_note_command(h, "has none: ");
     } else if (master->group_removed && !master->group_sealed) {
@@ -55,7 +55,7 @@ bool health_add_membership(struct health *h, const struct wire_status *master)
                    "the cell was removed from the group %.*s, and only forwards clients: stop "
                    "it when no client, load balancer or DNS name has its endpoints any more; a "
                    "client with --only-given needs the cell that now has its names",
-                   health_width(master->group), master->group.data);
+                   health_width(master->group), master->group.chars);
     } else {
         return false;
     }
@@ -73,7 +73,7 @@ void health_add_seal(struct health *h)
 bool health_add_move(struct health *h, const struct wire_status *master)
 {
     static const char next_step[] = "; if that lasts, and both cells are up, finish the move: ";
-    const struct wire_text phase = master->group_move, cell = master->group_move_cell;
+    const struct bytes phase = master->group_move, cell = master->group_move_cell;
     const bool incoming = health_is(phase, "receiving") || health_is(phase, "received");
     if (phase.size == 0 ||
         master->group_move_ms < (health_is(phase, "announced") ? ANNOUNCED_MS : HEALTH_SETTLE_MS)) {
@@ -83,7 +83,8 @@ bool health_add_move(struct health *h, const struct wire_status *master)
                "a move %s %s%.*s is unfinished, and has been in the phase \"%.*s\" for %.1f "
                "s%slockctl group move",
                incoming ? "from" : "to", cell.size > 0 ? "the cell " : "a lost cell",
-               health_width(cell), cell.size > 0 ? cell.data : "", health_width(phase), phase.data,
+               health_width(cell), cell.size > 0 ? cell.chars : "", health_width(phase),
+               phase.chars,
                (double)master->group_move_ms / 1000, next_step);
     health_note_command(h, next_step);
     return true;
@@ -105,7 +106,7 @@ bool health_add_reservation(struct health *h, const struct wire_status *master)
     health_add(h, 0,
                "a cross-cell transaction has reserved names for %.1f s, and waits for the "
                "cell %.*s; start that cell, or let the two masters reach each other",
-               seconds, health_width(master->reserved_home), master->reserved_home.data);
+               seconds, health_width(master->reserved_home), master->reserved_home.chars);
     return true;
 }
 
@@ -119,7 +120,7 @@ void health_add_link(struct health *h, const struct wire_status *master,
         }
     }
     health_add(h, 0, "%.*s", health_width(link->reason),
-               link->reason.size > 0 ? link->reason.data : "");
+               link->reason.size > 0 ? link->reason.chars : "");
 }
 
 void health_add_unlinked(struct health *h)
@@ -145,8 +146,8 @@ void health_judge_waiting(struct health *h, const struct wire_status *master)
     health_begin(h, HEALTH_DOWN,
                  "the cell %.*s was down, and waits until another cell confirms that it is still a "
                  "member of the group %.*s",
-                 health_width(master->cell), master->cell.data, health_width(master->group),
-                 master->group.data);
+                 health_width(master->cell), master->cell.chars, health_width(master->group),
+                 master->group.chars);
     for (uint32_t i = 0; i < master->group_links_count; i++) {
         if (!health_link_works(&master->group_links[i])) {
             health_add_link(h, master, &master->group_links[i]);

@@ -72,7 +72,7 @@ static bool has_answered_elsewhere(const char *endpoint, const struct health_ans
         for (uint32_t j = 0; status != NULL && j < status->members_count; j++) {
             const struct wire_member *m = &status->members[j];
             if (m->id == status->replica && m->client.size == strlen(endpoint) &&
-                memcmp(m->client.data, endpoint, m->client.size) == 0) {
+                memcmp(m->client.chars, endpoint, m->client.size) == 0) {
                 return true;
             }
         }
@@ -126,13 +126,13 @@ static void judge(struct health *h, const struct evidence *e, const struct healt
                      "when its lease ends; ask again in a few seconds",
                      e->follower->master, (double)silence_ms(e->follower) / 1000);
     } else if (e->follower != NULL) {
-        const struct wire_text address = e->follower->master_address;
+        const struct bytes address = e->follower->master_address;
         health_begin(h, HEALTH_UNKNOWN,
                      "replica %" PRIu64 " follows a master, replica %" PRIu64
                      "%s%.*s, but this client %s; ask with other options or from another "
                      "machine, or at the master's local socket",
                      e->follower->replica, e->follower->master, address.size > 0 ? " at " : "",
-                     health_width(address), address.size > 0 ? address.data : "",
+                     health_width(address), address.size > 0 ? address.chars : "",
                      e->refusal != NULL ? "is refused" : "can't reach it");
     } else if (e->refusal != NULL && others_may_serve(e)) {
         health_begin(h, HEALTH_UNKNOWN,
@@ -197,7 +197,7 @@ void health_judge_without_master(struct health *h, const struct wire_status *mas
                        advises ? advice_of(answer) : "");
         } else if (!answer->duplicate) {
             health_add(h, answer->status->replica, "answers, as %.*s",
-                       health_width(answer->status->role), answer->status->role.data);
+                       health_width(answer->status->role), answer->status->role.chars);
             health_add_state(h, answer->status);
         }
     }

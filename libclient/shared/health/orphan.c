@@ -17,18 +17,18 @@ static struct wire_member member_of(const struct wire_status *status, uint64_t i
             return status->members[i];
         }
     }
-    return (struct wire_member){.id = id, .peer = {.data = "?", .size = 1}};
+    return (struct wire_member){.id = id, .peer = {.chars = "?", .size = 1}};
 }
 
 void health_add_orphan(struct health *h, const struct wire_status *orphan)
 {
     static const char rejoin[] = "run lockd init --join there, and: ";
-    const struct wire_text own = member_of(orphan, orphan->replica).peer;
-    const struct wire_text other = member_of(orphan, orphan->orphaned_by).peer;
+    const struct bytes own = member_of(orphan, orphan->replica).peer;
+    const struct bytes other = member_of(orphan, orphan->orphaned_by).peer;
     health_add(h, orphan->replica,
                "at %.*s is orphaned, and has only old data: it has no master, and the replica at "
                "%.*s %s; the cell was probably recovered or restored without it, or has removed it",
-               health_width(own), own.data, health_width(other), other.data,
+               health_width(own), own.chars, health_width(other), other.chars,
                health_is(orphan->orphaned, "other_cell") ? "has a different cell id"
                                                          : "doesn't accept it as a member");
     health_add(h, /* replica= */ 0,
@@ -36,7 +36,7 @@ void health_add_orphan(struct health *h, const struct wire_status *orphan)
                "data_dir; to use its host again: lockctl setup --add HOST, with --remove HOST if "
                "cell.json still lists it; or with a configuration of your own, set \"replica\" to "
                "an unused id NEW, %slockctl member add NEW %.*s",
-               health_width(own), own.data, rejoin, health_width(own), own.data);
+               health_width(own), own.chars, rejoin, health_width(own), own.chars);
     health_note_command(h, rejoin);
 }
 
@@ -82,8 +82,8 @@ bool health_judge_orphans(struct health *h, const struct wire_status *master,
         } else if (answer->status == master) {
             health_add(h, 0,
                        "%s is the master of a cell that is also named %.*s, but has the id %.*s",
-                       answer->endpoint, health_width(master->cell), master->cell.data,
-                       health_width(master->cell_id), master->cell_id.data);
+                       answer->endpoint, health_width(master->cell), master->cell.chars,
+                       health_width(master->cell_id), master->cell_id.chars);
         } else if (health_is_orphan(answer->status) && !answer->duplicate) {
             health_add_orphan(h, answer->status);
         }

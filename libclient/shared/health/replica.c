@@ -19,10 +19,10 @@ static void add_silent_members(struct health *h, const struct wire_status *statu
         }
         if (!m->heard) {
             health_add(h, m->id, "at %.*s has no contact with this replica: is it running?",
-                       health_width(m->peer), m->peer.data);
+                       health_width(m->peer), m->peer.chars);
         } else if (m->heard_ms_ago >= SILENT_MS) {
             health_add(h, m->id, "at %.*s sent its last message to this replica %.1f s ago",
-                       health_width(m->peer), m->peer.data, (double)m->heard_ms_ago / 1000);
+                       health_width(m->peer), m->peer.chars, (double)m->heard_ms_ago / 1000);
         }
     }
 }

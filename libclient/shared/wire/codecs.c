@@ -12,17 +12,17 @@
 #define WORD(value, word) [value] = word,
 
 const struct wire_words wire_kinds = {
-    WIRE_WORDS([WIRE_FILE] = "file", [WIRE_DIRECTORY] = "directory")};
+    WIRE_WORDS([LEASE_FILE] = "file", [LEASE_DIRECTORY] = "directory")};
 const struct wire_words wire_modes = {
-    WIRE_WORDS([WIRE_EXCLUSIVE] = "exclusive", [WIRE_SHARED] = "shared")};
+    WIRE_WORDS([LEASE_EXCLUSIVE] = "exclusive", [LEASE_SHARED] = "shared")};
 const struct wire_words wire_levels = {WIRE_WORDS(WIRE_LEVEL_MAP(WORD))};
 
-const char *wire_kind_name(enum wire_kind kind)
+const char *wire_kind_name(enum lease_kind kind)
 {
     return wire_word_of(&wire_kinds, kind);
 }
 
-const char *wire_mode_name(enum wire_mode mode)
+const char *wire_mode_name(enum lease_mode mode)
 {
     return wire_word_of(&wire_modes, mode);
 }
@@ -32,10 +32,10 @@ const char *wire_level_name(enum wire_level level)
     return wire_word_of(&wire_levels, level);
 }
 
-const struct wire_table wire_text_table = {
+const struct wire_table bytes_table = {
     .fields = &(const struct wire_field)WIRE_ROW(TEXT, "", REQUIRED, "A string."),
     .count = 1,
-    .record_size = sizeof(struct wire_text),
+    .record_size = sizeof(struct bytes),
     .bare = true,
 };
 
@@ -44,19 +44,19 @@ const struct wire_table wire_text_table = {
 static void print_session_key(struct wire_buffer *b, const struct wire_field *field,
                               const void *record)
 {
-    const struct wire_text *secret = wire_at(record, field->text);
+    const struct bytes *secret = wire_at(record, field->text);
     assert(secret->size == WIRE_SECRET);
     char key[WIRE_SESSION_KEY];
     hex_encode_u64(wire_load(record, field->member), key);
     key[WIRE_SESSION_ID] = '-';
-    memcpy(key + WIRE_SESSION_ID + 1, secret->data, WIRE_SECRET);
-    wire_put_plain_string(b, wire_text_of(key, sizeof key));
+    memcpy(key + WIRE_SESSION_ID + 1, secret->chars, WIRE_SECRET);
+    wire_put_plain_string(b, bytes_of(key, sizeof key));
 }
 
 static bool parse_session_key(const struct wire_value *value, const struct wire_field *field,
                               void *record)
 {
-    struct wire_text text;
+    struct bytes text;
     return wire_json_text(value, &text) &&
            wire_session_of(text, wire_at(record, field->member), wire_at(record, field->text));
 }
@@ -72,21 +72,21 @@ const struct wire_codec wire_session_key_codec = {
 static void print_ticket(struct wire_buffer *b, const struct wire_field *field,
                          const void *record)
 {
-    const struct wire_ticket *ticket = wire_at(record, field->member);
+    const struct group_ticket *ticket = wire_at(record, field->member);
     char digits[2 * HEX_U64_DIGITS];
     hex_encode_u64(ticket->number, digits);
     hex_encode_u64(ticket->secret, digits + HEX_U64_DIGITS);
-    wire_put_plain_string(b, wire_text_of(digits, sizeof digits));
+    wire_put_plain_string(b, bytes_of(digits, sizeof digits));
 }
 
 static bool parse_ticket(const struct wire_value *value, const struct wire_field *field,
                          void *record)
 {
-    struct wire_ticket *ticket = wire_at(record, field->member);
-    struct wire_text text;
+    struct group_ticket *ticket = wire_at(record, field->member);
+    struct bytes text;
     return wire_json_text(value, &text) && text.size == 2 * (size_t)HEX_U64_DIGITS &&
-           wire_hex_decode(wire_text_of(text.data, HEX_U64_DIGITS), &ticket->number) &&
-           wire_hex_decode(wire_text_of(text.data + HEX_U64_DIGITS, HEX_U64_DIGITS),
+           wire_hex_decode(bytes_of(text.chars, HEX_U64_DIGITS), &ticket->number) &&
+           wire_hex_decode(bytes_of(text.chars + HEX_U64_DIGITS, HEX_U64_DIGITS),
                            &ticket->secret) &&
            ticket->number != 0;
 }
@@ -106,20 +106,20 @@ static void print_cursor(struct wire_buffer *b, const struct wire_field *field,
     assert(cursor->size <= WIRE_CURSOR_MAX);
     char digits[2 * WIRE_CURSOR_MAX];
     hex_encode(cursor->bytes, cursor->size, digits);
-    wire_put_plain_string(b, wire_text_of(digits, 2 * (size_t)cursor->size));
+    wire_put_plain_string(b, bytes_of(digits, 2 * (size_t)cursor->size));
 }
 
 static bool parse_cursor(const struct wire_value *value, const struct wire_field *field,
                          void *record)
 {
     struct wire_snapshot_cursor *cursor = wire_at(record, field->member);
-    struct wire_text text;
+    struct bytes text;
     if (!wire_json_text(value, &text) || text.size % 2 != 0 || text.size / 2 < field->min ||
         text.size / 2 > WIRE_CURSOR_MAX) {
         return false;
     }
     *cursor = (struct wire_snapshot_cursor){.size = (uint8_t)(text.size / 2)};
-    return hex_decode(text.data, cursor->size, cursor->bytes);
+    return hex_decode(text.chars, cursor->size, cursor->bytes);
 }
 
 const struct wire_codec wire_snapshot_cursor_codec = {
@@ -142,19 +142,19 @@ static void print_watch_cursor(struct wire_buffer *b, const struct wire_field *f
     for (size_t i = 0; i < WATCH_CURSOR_PARTS; i++) {
         hex_encode_u64(parts[i], digits + i * HEX_U64_DIGITS);
     }
-    wire_put_plain_string(b, wire_text_of(digits, cursor->cell == 0 ? 0 : sizeof digits));
+    wire_put_plain_string(b, bytes_of(digits, cursor->cell == 0 ? 0 : sizeof digits));
 }
 
 static bool parse_watch_cursor(const struct wire_value *value, const struct wire_field *field,
                                void *record)
 {
-    struct wire_text text;
+    struct bytes text;
     uint64_t parts[WATCH_CURSOR_PARTS] = {0};
     if (!wire_json_text(value, &text) || (text.size != 0 && text.size != WATCH_CURSOR_DIGITS)) {
         return false;
     }
     for (size_t i = 0; i < text.size / HEX_U64_DIGITS; i++) {
-        if (!wire_hex_decode(wire_text_of(text.data + i * HEX_U64_DIGITS, HEX_U64_DIGITS),
+        if (!wire_hex_decode(bytes_of(text.chars + i * HEX_U64_DIGITS, HEX_U64_DIGITS),
                              &parts[i])) {
             return false;
         }

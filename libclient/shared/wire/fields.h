@@ -142,8 +142,8 @@ struct wire_field {
 
     /* The rest is only for parameters of requests. */
     bool not_in_operation; /* Refused if the method is an operation of a transaction. */
-    enum wire_test test;   /* In a transaction's condition: what the member tests. */
-    bool (*is_valid)(struct wire_text text); /* TEXT: a further rule for the value. */
+    enum lease_test test;   /* In a transaction's condition: what the member tests. */
+    bool (*is_valid)(struct bytes text); /* TEXT: a further rule for the value. */
     /* Replaces wire_parse_value() for this row, and words its own refusals. */
     bool (*take)(struct wire_parse *p, const struct wire_field *field,
                  const struct wire_value *value, void *record);
@@ -197,11 +197,11 @@ struct wire_table {
 #define WIRE_FIELD(type_, member_, name_, presence_, ...)                                      \
     WIRE_ROW(type_, name_, presence_, __VA_ARGS__, .member = WIRE_AT(member_))
 
-/* A member of type `struct tag`, which the table `tag_table` describes. */
+/* A struct that the table `tag_table` describes. */
 #define WIRE_OBJECT(tag, member_, name_, presence_, ...)                                       \
     WIRE_FIELD(OBJECT, member_, name_, presence_, __VA_ARGS__, .table = &tag##_table)
 
-/* A pointer to `member_count` elements of type `struct tag`. */
+/* A pointer to `member_count` elements, which the table `tag_table` describes. */
 #define WIRE_LIST(tag, member_, name_, presence_, ...)                                         \
     WIRE_FIELD(LIST, member_, name_, presence_, __VA_ARGS__, .table = &tag##_table,            \
                .count = WIRE_AT(member_##_count))
@@ -216,7 +216,7 @@ struct wire_table {
     WIRE_FIELD(CUSTOM, cursor, "cursor", OPTIONAL, doc_, .codec = &wire_watch_cursor_codec,    \
                WIRE_WITH(cursor.cell))
 
-/* A type for the rows above: an enum wire_mode. */
+/* A type for the rows above: an enum lease_mode. */
 #define WIRE_FIELD_MODE WIRE_FIELD_ENUM, .words = &wire_modes
 
 #define WIRE_WITH(member) .with = WIRE_AT(member)
@@ -310,12 +310,12 @@ extern const struct wire_words wire_kinds, wire_modes, wire_levels;
 
 /* "ID-SECRET".  The row's member is the session's id, and its `text` is the secret. */
 extern const struct wire_codec wire_session_key_codec;
-extern const struct wire_codec wire_ticket_codec; /* struct wire_ticket. */
+extern const struct wire_codec wire_ticket_codec; /* struct group_ticket. */
 /* struct wire_snapshot_cursor, of at least the row's `min` bytes. */
 extern const struct wire_codec wire_snapshot_cursor_codec;
 extern const struct wire_codec wire_watch_cursor_codec; /* struct watch_cursor. */
 
-extern const struct wire_table wire_text_table; /* The elements of a list of strings. */
+extern const struct wire_table bytes_table; /* The elements of a list of strings. */
 
 /* ------------------------------------------------------ what the client sends */
 

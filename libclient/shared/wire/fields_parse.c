@@ -53,8 +53,8 @@ static const struct wire_value *find_base64(const struct wire_field *field, stru
     enum { SUFFIX = sizeof WIRE_BASE64_SUFFIX - 1 };
     for (const struct wire_value *value = in.first; value != in.end; value = wire_next(value)) {
         if (value->name.size == (size_t)field->name_size + SUFFIX &&
-            memcmp(value->name.data, field->name, field->name_size) == 0 &&
-            memcmp(value->name.data + field->name_size, WIRE_BASE64_SUFFIX, SUFFIX) == 0) {
+            memcmp(value->name.chars, field->name, field->name_size) == 0 &&
+            memcmp(value->name.chars + field->name_size, WIRE_BASE64_SUFFIX, SUFFIX) == 0) {
             return value;
         }
     }
@@ -71,8 +71,8 @@ static inline const struct wire_value *find_value(const struct wire_field *field
         return base64;
     }
     for (const struct wire_value *value = in.first; value != in.end; value = wire_next(value)) {
-        if (value->name.size == field->name_size && value->name.data[0] == field->name[0] &&
-            memcmp(value->name.data, field->name, field->name_size) == 0) {
+        if (value->name.size == field->name_size && value->name.chars[0] == field->name[0] &&
+            memcmp(value->name.chars, field->name, field->name_size) == 0) {
             return value;
         }
     }
@@ -139,7 +139,7 @@ static bool is_in_bounds(const struct wire_field *field, uint64_t number)
 static bool parse_word(const struct wire_words *words, const struct wire_value *value,
                        uint64_t *ret_number)
 {
-    struct wire_text text;
+    struct bytes text;
     if (!wire_json_text(value, &text)) {
         return false;
     }
@@ -155,14 +155,14 @@ static bool parse_word(const struct wire_words *words, const struct wire_value *
 }
 
 static bool parse_base64(struct wire_input *in, const struct wire_value *value,
-                         struct wire_text *ret_bytes)
+                         struct bytes *ret_bytes)
 {
-    struct wire_text text;
+    struct bytes text;
     if (!wire_json_text(value, &text)) {
         return false;
     }
     char *bytes = wire_take_scratch(in, wire_base64_bound(text.size));
-    ret_bytes->data = bytes;
+    ret_bytes->chars = bytes;
     return wire_base64_decode(text, bytes, &ret_bytes->size);
 }
 
@@ -219,7 +219,7 @@ static inline __attribute__((always_inline)) bool parse_value(struct wire_input 
                                                               void *record)
 {
     void *member = wire_at(record, field->member);
-    struct wire_text text;
+    struct bytes text;
     uint64_t number;
     if (field->flag.size != 0) {
         wire_store(record, field->flag, true);

@@ -19,9 +19,9 @@ void wire_emit_word(struct wire_buffer *b, const struct wire_words *words, uint6
 }
 
 void wire_emit_content(struct wire_buffer *b, const struct wire_field *field,
-                       struct wire_text content)
+                       struct bytes content)
 {
-    if (wire_plain_run(content.data, content.size) == content.size) { /* The usual case. */
+    if (wire_plain_run(content.chars, content.size) == content.size) { /* The usual case. */
         wire_emit_key(b, field);
         wire_put_plain_string(b, content);
     } else if (wire_is_text(content)) {

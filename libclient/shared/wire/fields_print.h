@@ -16,9 +16,9 @@
 /* For helpers that run for every member of every message. */
 #define WIRE_INLINE static inline __attribute__((always_inline))
 
-WIRE_INLINE struct wire_text wire_field_text(const struct wire_field *field, const void *record)
+WIRE_INLINE struct bytes wire_field_text(const struct wire_field *field, const void *record)
 {
-    return *(const struct wire_text *)wire_at(record, field->member);
+    return *(const struct bytes *)wire_at(record, field->member);
 }
 
 /* The struct of an OBJECT or INLINE row. */
@@ -69,7 +69,7 @@ WIRE_INLINE bool wire_is_printed(const struct wire_output *out, const struct wir
 /* Print the values whose code is too long to be inline. */
 void wire_emit_word(struct wire_buffer *b, const struct wire_words *words, uint64_t value);
 void wire_emit_content(struct wire_buffer *b, const struct wire_field *field,
-                       struct wire_text content);
+                       struct bytes content);
 void wire_emit_object(const struct wire_output *out, const struct wire_table *table,
                       const void *record);
 void wire_emit_list(struct wire_output *out, const struct wire_field *field, const void *record);

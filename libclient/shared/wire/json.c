@@ -61,17 +61,17 @@ char *wire_scratch(struct wire_memory *m, size_t size)
 
 /* Returns the index of the quote that ends the string whose first byte is at `from`, or the
  * line's size. */
-static size_t string_end(struct wire_text line, size_t from)
+static size_t string_end(struct bytes line, size_t from)
 {
     size_t at = from;
     while (at < line.size) {
-        const char *quote = memchr(line.data + at, '"', line.size - at);
+        const char *quote = memchr(line.chars + at, '"', line.size - at);
         if (quote == NULL) {
             return line.size;
         }
-        const size_t end = (size_t)(quote - line.data);
+        const size_t end = (size_t)(quote - line.chars);
         size_t backslashes = 0;
-        while (backslashes < end - at && line.data[end - 1 - backslashes] == '\\') {
+        while (backslashes < end - at && line.chars[end - 1 - backslashes] == '\\') {
             backslashes++;
         }
         if (backslashes % 2 == 0) {
@@ -87,36 +87,36 @@ static bool is_space(char c)
     return c == ' ' || c == '\t' || c == '\r' || c == '\n';
 }
 
-static struct wire_text trimmed(struct wire_text text)
+static struct bytes trimmed(struct bytes text)
 {
-    while (text.size > 0 && is_space(text.data[0])) {
-        text.data++;
+    while (text.size > 0 && is_space(text.chars[0])) {
+        text.chars++;
         text.size--;
     }
-    while (text.size > 0 && is_space(text.data[text.size - 1])) {
+    while (text.size > 0 && is_space(text.chars[text.size - 1])) {
         text.size--;
     }
     return text;
 }
 
 /* Finds the text of the top-level member "id".  False: the line nests too deep. */
-static bool scan(struct wire_text line, struct wire_text *ret_id)
+static bool scan(struct bytes line, struct bytes *ret_id)
 {
     size_t depth = 0;
     size_t value_from = 0; /* Start of the id's value, while the scan is within it; else 0. */
     bool id_key = false;   /* The last string was the top-level key "id". */
     char before = 0;       /* The last byte that was not white space. */
-    *ret_id = wire_text_of(NULL, 0);
+    *ret_id = bytes_of(NULL, 0);
 
     for (size_t at = 0; at < line.size; at++) {
-        const char c = line.data[at];
+        const char c = line.chars[at];
         if (is_space(c)) {
             continue;
         }
         if (c == '"') {
             const size_t end = string_end(line, at + 1);
             id_key = depth == 1 && (before == '{' || before == ',') &&
-                     WIRE_TEXT_IS(wire_text_of(line.data + at + 1, end - at - 1), "id");
+                     WIRE_TEXT_IS(bytes_of(line.chars + at + 1, end - at - 1), "id");
             at = end;
         } else if (c == '{' || c == '[') {
             if (++depth > WIRE_DEPTH_MAX) {
@@ -127,7 +127,7 @@ static bool scan(struct wire_text line, struct wire_text *ret_id)
             id_key = false;
         } else if (c == ',' || c == '}' || c == ']') {
             if (depth == 1 && value_from != 0) {
-                *ret_id = trimmed(wire_text_of(line.data + value_from, at - value_from));
+                *ret_id = trimmed(bytes_of(line.chars + value_from, at - value_from));
                 value_from = 0;
             }
             depth -= c != ',' && depth > 0;
@@ -177,7 +177,7 @@ static enum wire_error refuse_syntax(const json_error_t *error,
     return WIRE_PARSE_ERROR;
 }
 
-static bool add_value(struct wire_memory *m, struct wire_text name, json_t *json);
+static bool add_value(struct wire_memory *m, struct bytes name, json_t *json);
 
 /* Adds the elements of an array or object to the list.  False: out of memory. */
 static bool add_parts(struct wire_memory *m, json_t *json)
@@ -193,7 +193,7 @@ static bool add_parts(struct wire_memory *m, json_t *json)
     }
     json_array_foreach(json, i, part)
     {
-        if (!add_value(m, wire_text_of(NULL, 0), part)) {
+        if (!add_value(m, bytes_of(NULL, 0), part)) {
             return false;
         }
     }
@@ -202,7 +202,7 @@ static bool add_parts(struct wire_memory *m, json_t *json)
 
 /* Adds a value and everything in it to the list.  Names and texts still point into jansson's
  * tree. */
-static bool add_value(struct wire_memory *m, struct wire_text name, json_t *json)
+static bool add_value(struct wire_memory *m, struct bytes name, json_t *json)
 {
     static const enum wire_type types[] = {
         [JSON_OBJECT] = WIRE_TYPE_OBJECT, [JSON_ARRAY] = WIRE_TYPE_ARRAY,
@@ -215,7 +215,7 @@ static bool add_value(struct wire_memory *m, struct wire_text name, json_t *json
         return false;
     }
     if (json_is_string(json)) {
-        value->text = wire_text_of(json_string_value(json), json_string_length(json));
+        value->text = bytes_of(json_string_value(json), json_string_length(json));
     } else if (json_is_integer(json)) {
         value->integer = json_integer_value(json);
     } else if (json_is_real(json)) {
@@ -228,7 +228,7 @@ static bool add_value(struct wire_memory *m, struct wire_text name, json_t *json
     return added;
 }
 
-enum wire_error wire_json_load(struct wire_memory *m, struct wire_text line,
+enum wire_error wire_json_load(struct wire_memory *m, struct bytes line,
                                struct wire_json *ret_json, char ret_detail[WIRE_DETAIL_MAX])
 {
     wire_memory_reset(m);
@@ -244,14 +244,14 @@ enum wire_error wire_json_load(struct wire_memory *m, struct wire_text line,
     return wire_jansson_load(m, line, ret_json, ret_detail);
 }
 
-enum wire_error wire_jansson_load(struct wire_memory *m, struct wire_text line,
+enum wire_error wire_jansson_load(struct wire_memory *m, struct bytes line,
                                   struct wire_json *ret_json, char ret_detail[WIRE_DETAIL_MAX])
 {
-    if (line.size > 0 && memchr(line.data, 0, line.size) != NULL) {
+    if (line.size > 0 && memchr(line.chars, 0, line.size) != NULL) {
         snprintf(ret_detail, WIRE_DETAIL_MAX, "the line has a byte 0");
         return WIRE_PARSE_ERROR;
     }
-    struct wire_text id;
+    struct bytes id;
     if (!scan(line, &id)) {
         snprintf(ret_detail, WIRE_DETAIL_MAX, "the line nests deeper than %d levels",
                  WIRE_DEPTH_MAX);
@@ -259,7 +259,7 @@ enum wire_error wire_jansson_load(struct wire_memory *m, struct wire_text line,
     }
     json_error_t error;
     /* JSON_DECODE_ANY, so that a scalar is refused below: it is valid JSON, but no request. */
-    m->root = json_loadb(line.size > 0 ? line.data : "", line.size,
+    m->root = json_loadb(line.size > 0 ? line.chars : "", line.size,
                          JSON_REJECT_DUPLICATES | JSON_DECODE_ANY, &error);
     if (m->root == NULL) {
         return refuse_syntax(&error, ret_detail);
@@ -275,7 +275,7 @@ enum wire_error wire_jansson_load(struct wire_memory *m, struct wire_text line,
         return WIRE_INVALID_REQUEST;
     }
     m->values_count = 0;
-    if (!add_value(m, wire_text_of(NULL, 0), m->root)) {
+    if (!add_value(m, bytes_of(NULL, 0), m->root)) {
         snprintf(ret_detail, WIRE_DETAIL_MAX, "out of memory; not executed");
         return WIRE_OVERLOADED;
     }
@@ -301,7 +301,7 @@ bool wire_json_pair(const struct wire_value *value, uint64_t *ret_first, uint64_
            wire_json_number(wire_next(wire_first(value)), ret_last);
 }
 
-bool wire_json_text(const struct wire_value *value, struct wire_text *ret_text)
+bool wire_json_text(const struct wire_value *value, struct bytes *ret_text)
 {
     if (!wire_is(value, WIRE_TYPE_STRING)) {
         return false;
@@ -323,38 +323,38 @@ bool wire_json_id(const struct wire_json *json)
     return wire_is(id, WIRE_TYPE_STRING) || wire_is(id, WIRE_TYPE_NULL);
 }
 
-static bool mode_of(struct wire_text word, enum wire_mode *ret_mode)
+static bool mode_of(struct bytes word, enum lease_mode *ret_mode)
 {
     if (WIRE_TEXT_IS(word, "exclusive")) {
-        *ret_mode = WIRE_EXCLUSIVE;
+        *ret_mode = LEASE_EXCLUSIVE;
         return true;
     }
     if (WIRE_TEXT_IS(word, "shared")) {
-        *ret_mode = WIRE_SHARED;
+        *ret_mode = LEASE_SHARED;
         return true;
     }
     return false;
 }
 
-static bool is_hex(struct wire_text text)
+static bool is_hex(struct bytes text)
 {
     for (size_t i = 0; i < text.size; i++) {
-        if (hex_value(text.data[i]) < 0) {
+        if (hex_value(text.chars[i]) < 0) {
             return false;
         }
     }
     return true;
 }
 
-bool wire_session_of(struct wire_text text, uint64_t *ret_session,
-                        struct wire_text *ret_secret)
+bool wire_session_of(struct bytes text, uint64_t *ret_session,
+                        struct bytes *ret_secret)
 {
-    if (text.size != WIRE_SESSION_KEY || text.data[WIRE_SESSION_ID] != '-') {
+    if (text.size != WIRE_SESSION_KEY || text.chars[WIRE_SESSION_ID] != '-') {
         return false;
     }
     uint64_t session = 0;
-    const struct wire_text secret = wire_text_of(text.data + WIRE_SESSION_ID + 1, WIRE_SECRET);
-    if (!wire_hex_decode(wire_text_of(text.data, WIRE_SESSION_ID), &session) || session == 0 ||
+    const struct bytes secret = bytes_of(text.chars + WIRE_SESSION_ID + 1, WIRE_SECRET);
+    if (!wire_hex_decode(bytes_of(text.chars, WIRE_SESSION_ID), &session) || session == 0 ||
         !is_hex(secret)) {
         return false;
     }
@@ -366,28 +366,28 @@ bool wire_session_of(struct wire_text text, uint64_t *ret_session,
 /* --------------------------------------------------------------- sequencers */
 
 /* A token has only one valid form: no sign, no space, no leading zero. */
-static bool parse_token(struct wire_text text, uint64_t *ret_token)
+static bool parse_token(struct bytes text, uint64_t *ret_token)
 {
     uint64_t token = 0;
-    if (text.size == 0 || text.size > 16 || text.data[0] == '0') {
+    if (text.size == 0 || text.size > 16 || text.chars[0] == '0') {
         return false;
     }
     for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9') {
+        if (text.chars[i] < '0' || text.chars[i] > '9') {
             return false;
         }
-        token = token * 10 + (uint64_t)(text.data[i] - '0');
+        token = token * 10 + (uint64_t)(text.chars[i] - '0');
     }
     *ret_token = token;
     return token <= WIRE_NUMBER_MAX;
 }
 
 /* Cuts off the field after the last colon, because names may contain colons too. */
-static bool cut_field(struct wire_text *text, struct wire_text *ret_field)
+static bool cut_field(struct bytes *text, struct bytes *ret_field)
 {
     for (size_t at = text->size; at > 0; at--) {
-        if (text->data[at - 1] == ':') {
-            *ret_field = wire_text_of(text->data + at, text->size - at);
+        if (text->chars[at - 1] == ':') {
+            *ret_field = bytes_of(text->chars + at, text->size - at);
             text->size = at - 1;
             return true;
         }
@@ -395,12 +395,12 @@ static bool cut_field(struct wire_text *text, struct wire_text *ret_field)
     return false;
 }
 
-bool wire_parse_sequencer(struct wire_text text, struct wire_text *ret_name,
-                          enum wire_mode *ret_mode, uint64_t *ret_token)
+bool wire_parse_sequencer(struct bytes text, struct bytes *ret_name,
+                          enum lease_mode *ret_mode, uint64_t *ret_token)
 {
-    struct wire_text token_field;
-    struct wire_text mode_field;
-    enum wire_mode mode = WIRE_MODE_NONE;
+    struct bytes token_field;
+    struct bytes mode_field;
+    enum lease_mode mode = LEASE_MODE_NONE;
     uint64_t token = 0;
     if (!cut_field(&text, &token_field) || !parse_token(token_field, &token) ||
         !cut_field(&text, &mode_field) || !mode_of(mode_field, &mode) || text.size == 0) {

@@ -10,17 +10,17 @@
 
 struct wire_json {
     const struct wire_value *root; /* An object, owned by the wire_memory. */
-    struct wire_text id;           /* As written in the line; empty if there is none. */
+    struct bytes id;           /* As written in the line; empty if there is none. */
 };
 
 /* Parses a line whose top level must be an object.  If it fails, `ret_detail` has the
  * reason. */
-enum wire_error wire_json_load(struct wire_memory *m, struct wire_text line,
+enum wire_error wire_json_load(struct wire_memory *m, struct bytes line,
                                struct wire_json *ret_json, char ret_detail[WIRE_DETAIL_MAX]);
 
 /* The same without wire_plain_load().  wire_json_load() uses it for lines that are not in the
  * plain form. */
-enum wire_error wire_jansson_load(struct wire_memory *m, struct wire_text line,
+enum wire_error wire_jansson_load(struct wire_memory *m, struct bytes line,
                                   struct wire_json *ret_json, char ret_detail[WIRE_DETAIL_MAX]);
 
 /* Returns the scratch block, with room for at least `size` bytes; NULL: out of memory.  Its
@@ -34,7 +34,7 @@ bool wire_json_number(const struct wire_value *value, uint64_t *ret_number);
 bool wire_json_pair(const struct wire_value *value, uint64_t *ret_first, uint64_t *ret_last);
 
 /* Is `value` a string?  `ret_text` is borrowed from the wire_memory. */
-bool wire_json_text(const struct wire_value *value, struct wire_text *ret_text);
+bool wire_json_text(const struct wire_value *value, struct bytes *ret_text);
 
 /* Is this a valid request id?  It must be a string, null, or a number between -2^53 and 2^53,
  * of at most WIRE_ID_MAX bytes as written in the line. */
@@ -48,7 +48,7 @@ bool wire_json_id(const struct wire_json *json);
 
 /* Is `text` the key of a session, "ID-SECRET", with an id other than 0?  `ret_secret` is borrowed
  * from `text`. */
-bool wire_session_of(struct wire_text text, uint64_t *ret_session,
-                        struct wire_text *ret_secret);
+bool wire_session_of(struct bytes text, uint64_t *ret_session,
+                        struct bytes *ret_secret);
 
 #endif

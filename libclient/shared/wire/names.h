@@ -2,8 +2,8 @@
  *
  * names.h -- the names of the client protocol, each defined once.
  *
- * The daemon, the library and the tools use them from here.  The methods are in
- * lease/api/operation.h.  docs/reference/protocol/ is the specification.
+ * The daemon, the library and the tools use them from here.  The methods and the words of their
+ * parameters are in lease/api/.  docs/reference/protocol/ is the specification.
  */
 #ifndef LIBCLIENT_SHARED_WIRE_NAMES_H
 #define LIBCLIENT_SHARED_WIRE_NAMES_H
@@ -55,29 +55,6 @@
     X(WIRE_CACHE_INVALIDATE, "cache.invalidate")                                               \
     X(WIRE_CLIENT_LEAVE, "client.leave")
 
-/* How new the state must be from which a read is answered; in the order of enum
- * service_level. */
-#define WIRE_LEVEL_MAP(X)                                                                      \
-    X(WIRE_LINEARIZABLE, "linearizable")                                                       \
-    X(WIRE_LEASE, "lease")                                                                     \
-    X(WIRE_SEQUENTIAL, "sequential")                                                           \
-    X(WIRE_STALE, "stale")
-
-/* Which nodes a watch covers. */
-#define WIRE_SCOPE_MAP(X)                                                                      \
-    X(WIRE_SCOPE_NODE, "node")                                                                 \
-    X(WIRE_SCOPE_CHILDREN, "children")                                                         \
-    X(WIRE_SCOPE_SUBTREE, "subtree")
-
-/* Which changes a watch reports: enum, bit, name. */
-#define WIRE_WATCHED_MAP(X)                                                                    \
-    X(WIRE_WATCH_CONTENT, 1, "content")                                                        \
-    X(WIRE_WATCH_CHILD, 2, "child")                                                            \
-    X(WIRE_WATCH_ACL, 4, "acl")                                                                \
-    X(WIRE_WATCH_LOCK, 8, "lock")                                                              \
-    X(WIRE_WATCH_DELETE, 16, "delete")                                                         \
-    X(WIRE_WATCH_CONFLICT, 32, "conflict")
-
 /* What happened to a node: member `kind` of an event. */
 #define WIRE_CHANGE_MAP(X)                                                                     \
     X(WIRE_CREATED, "created")                                                                 \
@@ -95,26 +72,6 @@ enum wire_notice {
 #define WIRE_NOTICE_ENUM(notice, name) notice,
     WIRE_NOTICE_MAP(WIRE_NOTICE_ENUM)
 #undef WIRE_NOTICE_ENUM
-};
-
-enum wire_level {
-#define WIRE_LEVEL_ENUM(level, name) level,
-    WIRE_LEVEL_MAP(WIRE_LEVEL_ENUM)
-#undef WIRE_LEVEL_ENUM
-};
-
-enum wire_scope {
-    WIRE_NO_SCOPE,
-#define WIRE_SCOPE_ENUM(scope, name) scope,
-    WIRE_SCOPE_MAP(WIRE_SCOPE_ENUM)
-#undef WIRE_SCOPE_ENUM
-};
-
-enum wire_watched {
-#define WIRE_WATCHED_ENUM(watched, bit, name) watched = (bit),
-    WIRE_WATCHED_MAP(WIRE_WATCHED_ENUM)
-#undef WIRE_WATCHED_ENUM
-        WIRE_WATCHED_ALL = 63,
 };
 
 enum wire_change {

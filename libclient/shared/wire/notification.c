@@ -52,12 +52,12 @@ static bool is_write(const void *event)
 static bool has_generation(const void *record)
 {
     const struct wire_event *event = record;
-    return event->kind == WIRE_FILE || event->generation != 0;
+    return event->kind == LEASE_FILE || event->generation != 0;
 }
 
 static bool needs_generation(const void *event, const struct wire_value *object)
 {
-    return ((const struct wire_event *)event)->kind == WIRE_FILE ||
+    return ((const struct wire_event *)event)->kind == LEASE_FILE ||
            wire_member(object, "generation") != NULL;
 }
 
@@ -215,7 +215,7 @@ static const struct wire_table cache_invalidate = {
         WIRE_FIELD(HEX, session, "session", REQUIRED, "The public id of the cache's session."),
         WIRE_FIELD(NUMBER, number, "number", REQUIRED, "The invalidation's number, for cache.ack."),
         WIRE_FIELD(BOOL, all, "all", OPTIONAL, "The client must drop all names."),
-        WIRE_LIST(wire_text, names, "names", REQUIRED, "The names that the client must drop.",
+        WIRE_LIST(bytes, names, "names", REQUIRED, "The names that the client must drop.",
                   .min = 1, .when = lists_names, .print = print_names)),
 };
 
@@ -266,18 +266,18 @@ void wire_print_event_tail(struct wire_buffer *b, const struct wire_event *event
 
 /* ------------------------------------------------------------------ parsing */
 
-static enum wire_notice notice_of(struct wire_text word)
+static enum wire_notice notice_of(struct bytes word)
 {
     WIRE_NOTICE_MAP(WIRE_RETURN_IF_NAMED)
     return WIRE_NO_NOTICE;
 }
 
-bool wire_parse_notification(struct wire_memory *m, struct wire_text line,
+bool wire_parse_notification(struct wire_memory *m, struct bytes line,
                              struct wire_notification *ret_notification,
                              char ret_detail[WIRE_DETAIL_MAX])
 {
     struct wire_json json;
-    struct wire_text method;
+    struct bytes method;
     if (wire_json_load(m, line, &json, ret_detail) != WIRE_OK) {
         return false;
     }

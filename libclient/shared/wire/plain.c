@@ -27,11 +27,11 @@ enum {
 struct plain {
     struct wire_memory *memory;
     const char *end;
-    struct wire_text id; /* Points into the copy. */
+    struct bytes id; /* Points into the copy. */
 };
 
 inline struct wire_value *wire_value_add(struct wire_memory *m, enum wire_type type,
-                                         struct wire_text name)
+                                         struct bytes name)
 {
     if (m->values_count == m->values_capacity) {
         const uint32_t capacity =
@@ -78,7 +78,7 @@ static char unescaped(char c)
 }
 
 /* Continues a string at its first byte that isn't plain, and adds the rest to `text`. */
-static char *take_string_rest(const struct plain *p, char *at, struct wire_text *text)
+static char *take_string_rest(const struct plain *p, char *at, struct bytes *text)
 {
     char *to = at;
     while (*at != '"') {
@@ -105,17 +105,17 @@ static char *take_string_rest(const struct plain *p, char *at, struct wire_text 
         to += size;
         at += size;
     }
-    text->size = (size_t)(to - text->data);
+    text->size = (size_t)(to - text->chars);
     return at + 1;
 }
 
-static inline char *take_string(const struct plain *p, char *at, struct wire_text *ret_text)
+static inline char *take_string(const struct plain *p, char *at, struct bytes *ret_text)
 {
     if (*at++ != '"') {
         return NULL;
     }
     const size_t size = wire_plain_run(at, (size_t)(p->end - at));
-    *ret_text = wire_text_of(at, size);
+    *ret_text = bytes_of(at, size);
     return at[size] == '"' ? at + size + 1 : take_string_rest(p, at + size, ret_text);
 }
 
@@ -171,9 +171,9 @@ static inline char *take_value(struct plain *p, char *at, struct wire_value *val
 
 /* Whether no earlier member has this name.  `seen` is a Bloom filter of their names, which saves
  * most of the searches. */
-static bool is_new(const struct wire_value *object, struct wire_text name, uint64_t *seen)
+static bool is_new(const struct wire_value *object, struct bytes name, uint64_t *seen)
 {
-    const size_t hash = name.size == 0 ? 0 : name.size * 7 + (unsigned char)name.data[0];
+    const size_t hash = name.size == 0 ? 0 : name.size * 7 + (unsigned char)name.chars[0];
     const uint64_t bit = UINT64_C(1) << hash % 64;
     if ((*seen & bit) == 0) {
         *seen |= bit;
@@ -181,7 +181,7 @@ static bool is_new(const struct wire_value *object, struct wire_text name, uint6
     }
     const struct wire_value *member = wire_first(object);
     for (uint32_t i = 0; i < object->count; i++, member = wire_next(member)) {
-        if (wire_text_is(member->name, name.data, name.size)) {
+        if (wire_text_is(member->name, name.chars, name.size)) {
             return false;
         }
     }
@@ -190,7 +190,7 @@ static bool is_new(const struct wire_value *object, struct wire_text name, uint6
 
 /* Parses a member of `object` up to its value. */
 static char *take_name(const struct plain *p, char *at, const struct wire_value *object,
-                       uint64_t *seen, struct wire_text *ret_name)
+                       uint64_t *seen, struct bytes *ret_name)
 {
     at = take_string(p, at, ret_name);
     if (at == NULL || object->count == MEMBERS_MAX || !is_new(object, *ret_name, seen)) {
@@ -207,7 +207,7 @@ static char *take_parts(struct plain *p, char *at, char close, uint32_t depth)
     const uint32_t parent = m->values_count - 1;
     uint64_t seen = 0;
     for (at = skip_blanks(at + 1); *at != close; at = skip_blanks(at)) {
-        struct wire_value *value = wire_value_add(m, WIRE_TYPE_NULL, wire_text_of(NULL, 0));
+        struct wire_value *value = wire_value_add(m, WIRE_TYPE_NULL, bytes_of(NULL, 0));
         if (value == NULL || depth >= WIRE_DEPTH_MAX ||
             (m->values[parent].count > 0 && *at++ != ',')) {
             return NULL;
@@ -224,7 +224,7 @@ static char *take_parts(struct plain *p, char *at, char close, uint32_t depth)
             return NULL;
         }
         if (is_id) {
-            p->id = wire_text_of(from, (size_t)(at - from));
+            p->id = bytes_of(from, (size_t)(at - from));
         }
         m->values[parent].count++;
     }
@@ -232,7 +232,7 @@ static char *take_parts(struct plain *p, char *at, char close, uint32_t depth)
     return at + 1;
 }
 
-static bool copy_line(struct wire_memory *m, struct wire_text line)
+static bool copy_line(struct wire_memory *m, struct bytes line)
 {
     if (m->line_capacity <= line.size) {
         char *copy = realloc(m->line, line.size + 1);
@@ -242,12 +242,12 @@ static bool copy_line(struct wire_memory *m, struct wire_text line)
         m->line = copy;
         m->line_capacity = line.size + 1;
     }
-    memcpy(m->line, line.data, line.size);
+    memcpy(m->line, line.chars, line.size);
     m->line[line.size] = 0;
     return true;
 }
 
-bool wire_plain_load(struct wire_memory *m, struct wire_text line, struct wire_text *ret_id)
+bool wire_plain_load(struct wire_memory *m, struct bytes line, struct bytes *ret_id)
 {
     m->values_count = 0;
     if (line.size == 0 || !copy_line(m, line)) {
@@ -255,7 +255,7 @@ bool wire_plain_load(struct wire_memory *m, struct wire_text line, struct wire_t
     }
     struct plain p = {.memory = m, .end = m->line + line.size};
     char *at = skip_blanks(m->line);
-    if (*at != '{' || wire_value_add(m, WIRE_TYPE_OBJECT, wire_text_of(NULL, 0)) == NULL) {
+    if (*at != '{' || wire_value_add(m, WIRE_TYPE_OBJECT, bytes_of(NULL, 0)) == NULL) {
         return false;
     }
     at = take_parts(&p, at, '}', /* depth= */ 1);
@@ -264,6 +264,6 @@ bool wire_plain_load(struct wire_memory *m, struct wire_text line, struct wire_t
     }
     /* Take the id from the line itself, because escapes were decoded in the copy. */
     *ret_id =
-        p.id.size == 0 ? p.id : wire_text_of(line.data + (p.id.data - m->line), p.id.size);
+        p.id.size == 0 ? p.id : bytes_of(line.chars + (p.id.chars - m->line), p.id.size);
     return skip_blanks(at) == p.end;
 }

@@ -12,17 +12,17 @@
 
 static bool is_directory(const void *stat)
 {
-    return ((const struct wire_stat *)stat)->kind == WIRE_DIRECTORY;
+    return ((const struct lease_stat *)stat)->kind == LEASE_DIRECTORY;
 }
 
-#define WIRE_RECORD struct wire_stat
+#define WIRE_RECORD struct lease_stat
 WIRE_HOT_TABLE(/* extern */, wire_stat_table,
     .pointer_free = true,
     WIRE_ROWS(
         WIRE_FIELD(ENUM, kind, "kind", REQUIRED, "The node's kind.", .words = &wire_kinds),
         WIRE_FIELD(NUMBER, instance, "instance", REQUIRED,
                    "Greater than the instance of any earlier node of this name."),
-        WIRE_FIELD(NUMBER, generation, "generation", REQUIRED, "Grows with each write."),
+        WIRE_FIELD(NUMBER, content_generation, "generation", REQUIRED, "Grows with each write."),
         WIRE_FIELD(NUMBER, lock_generation, "lock_generation", REQUIRED,
                    "Grows whenever the node's lock goes from free to held."),
         WIRE_FIELD(NUMBER, acl_generation, "acl_generation", REQUIRED,
@@ -30,7 +30,7 @@ WIRE_HOT_TABLE(/* extern */, wire_stat_table,
         WIRE_FIELD(HEX, checksum, "checksum", REQUIRED, "The checksum of the content."),
         WIRE_FIELD(NUMBER, revision, "revision", REQUIRED,
                    "The revision of the last change of the content or the ACL names."),
-        WIRE_FIELD(NUMBER, modified_ms, "modified_ms", REQUIRED,
+        WIRE_FIELD(NUMBER, modified_wall_ms, "modified_ms", REQUIRED,
                    "The Unix time of that change, for information only."),
         WIRE_FIELD(NUMBER, size, "size", REQUIRED, "The size of the content."),
         WIRE_FIELD(NUMBER, children, "children", LENIENT, "The number of a directory's entries.",
@@ -42,7 +42,7 @@ WIRE_HOT_TABLE(/* extern */, wire_stat_table,
 
 static bool is_readable(const void *child)
 {
-    return !((const struct wire_child *)child)->denied;
+    return !((const struct lease_child *)child)->denied;
 }
 
 /* "denied" is printed after "kind", so the record doesn't have it yet. */
@@ -52,7 +52,7 @@ static bool has_denied(const void *child, const struct wire_value *object)
     return wire_is(wire_member(object, "denied"), WIRE_TYPE_TRUE);
 }
 
-#define WIRE_RECORD struct wire_child
+#define WIRE_RECORD struct lease_child
 WIRE_HOT_TABLE(/* extern */, wire_child_table,
     WIRE_ROWS(WIRE_FIELD(TEXT, name, "name", REQUIRED, "The last component of the child's name."),
               WIRE_FIELD(ENUM, stat.kind, "kind", REQUIRED, "The kind of a child that has no stat.",
@@ -70,10 +70,10 @@ WIRE_HOT_TABLE(/* extern */, wire_child_table,
 static void print_txn_content(struct wire_output *out, const struct wire_field *field,
                               const void *result)
 {
-    const struct wire_text content = ((const struct wire_result *)result)->content;
+    const struct bytes content = ((const struct wire_result *)result)->content;
     size_t escapes = 0;
     for (size_t at = 0; at < content.size; at++) {
-        const char c = content.data[at];
+        const char c = content.chars[at];
         escapes += c == '"' || c == '\\' || c == '\n' || c == '\r' || c == '\t';
     }
     if (escapes > content.size / 3) {

@@ -32,7 +32,7 @@ void wire_print_reply(struct wire_buffer *b, const struct wire_reply *reply)
     struct wire_output out = {.buffer = b, .start = b->size};
     assert(reply->id.size > 0 && reply->id.size <= WIRE_ID_MAX);
     WIRE_PUT(b, "{\"jsonrpc\":\"2.0\",\"id\":");
-    wire_append(b, reply->id.data, reply->id.size);
+    wire_append(b, reply->id.chars, reply->id.size);
     if (reply->error == WIRE_OK) {
         WIRE_PUT(b, ",\"result\":{");
         wire_print_members(&out, wire_method_result(reply->method), reply);
@@ -54,7 +54,7 @@ void wire_print_refusal(struct wire_buffer *b, const struct wire_refusal *refusa
 
 /* ------------------------------------------------------------------ parsing */
 
-static enum wire_error error_of(struct wire_text word)
+static enum wire_error error_of(struct bytes word)
 {
 #define ERROR_MATCH(id, code, name, text)                                                      \
     if (WIRE_TEXT_IS(word, name)) {                                                            \
@@ -87,7 +87,7 @@ static bool parse_error_head(const struct wire_value *error, struct wire_reply *
                              char ret_detail[WIRE_DETAIL_MAX])
 {
     const struct wire_value *code = wire_member(error, "code");
-    struct wire_text word;
+    struct bytes word;
     if (!wire_is(code, WIRE_TYPE_INTEGER)) {
         return wire_refuse_line("code", ret_detail);
     }
@@ -98,7 +98,7 @@ static bool parse_error_head(const struct wire_value *error, struct wire_reply *
            wire_refuse_line("message", ret_detail);
 }
 
-bool wire_parse_reply(struct wire_memory *m, enum operation method, struct wire_text line,
+bool wire_parse_reply(struct wire_memory *m, enum operation method, struct bytes line,
                       struct wire_reply *ret_reply, char ret_detail[WIRE_DETAIL_MAX])
 {
     struct wire_json json;
@@ -126,7 +126,7 @@ bool wire_parse_reply(struct wire_memory *m, enum operation method, struct wire_
         return false;
     }
     /* The id's text may be in the caller's line, which the reply must not depend on. */
-    reply.id = wire_text_of(memcpy(id, json.id.data, json.id.size), json.id.size);
+    reply.id = bytes_of(memcpy(id, json.id.chars, json.id.size), json.id.size);
     *ret_reply = reply;
     return true;
 }
@@ -137,5 +137,5 @@ bool wire_is_unsupported(const struct wire_reply *reply)
     static const char unknown[] = " has no parameter ";
     return reply->error == WIRE_NOT_POSSIBLE || reply->error == WIRE_METHOD_NOT_FOUND ||
            (reply->error == WIRE_INVALID_PARAMS && reply->message.size > 0 &&
-            memmem(reply->message.data, reply->message.size, unknown, strlen(unknown)) != NULL);
+            memmem(reply->message.chars, reply->message.size, unknown, strlen(unknown)) != NULL);
 }

@@ -129,9 +129,9 @@ void wire_put_hex(struct wire_buffer *b, uint64_t value)
     }
 }
 
-bool wire_hex_decode(struct wire_text text, uint64_t *ret_value)
+bool wire_hex_decode(struct bytes text, uint64_t *ret_value)
 {
-    return text.size == HEX_U64_DIGITS && hex_decode_u64(text.data, ret_value);
+    return text.size == HEX_U64_DIGITS && hex_decode_u64(text.chars, ret_value);
 }
 
 /* ------------------------------------------------------------------ strings */
@@ -195,21 +195,21 @@ static void put_escape(struct wire_buffer *b, unsigned char c)
     }
 }
 
-void wire_put_plain_string(struct wire_buffer *b, struct wire_text text)
+void wire_put_plain_string(struct wire_buffer *b, struct bytes text)
 {
     char *at = wire_reserve(b, text.size + 2);
     if (at != NULL) {
         at[0] = at[text.size + 1] = '"';
         b->size += text.size + 2;
         if (text.size > 0) {
-            memcpy(at + 1, text.data, text.size);
+            memcpy(at + 1, text.chars, text.size);
         }
     }
 }
 
-void wire_put_string(struct wire_buffer *b, struct wire_text text)
+void wire_put_string(struct wire_buffer *b, struct bytes text)
 {
-    size_t at = wire_plain_run(text.data, text.size);
+    size_t at = wire_plain_run(text.chars, text.size);
     if (at == text.size) { /* The usual case. */
         wire_put_plain_string(b, text);
         return;
@@ -217,22 +217,22 @@ void wire_put_string(struct wire_buffer *b, struct wire_text text)
     WIRE_PUT(b, "\"");
     size_t from = 0;
     while (at < text.size) {
-        at += wire_plain_run(text.data + at, text.size - at);
+        at += wire_plain_run(text.chars + at, text.size - at);
         if (at == text.size) {
             break;
         }
-        const unsigned char c = (unsigned char)text.data[at];
+        const unsigned char c = (unsigned char)text.chars[at];
         uint32_t point;
-        const size_t size = c < 0x80 ? 1 : wire_utf8_size(text.data + at, text.size - at, &point);
+        const size_t size = c < 0x80 ? 1 : wire_utf8_size(text.chars + at, text.size - at, &point);
         if (size == 0 || c < 0x20 || c == '"' || c == '\\') {
-            wire_append(b, text.data + from, at - from);
+            wire_append(b, text.chars + from, at - from);
             put_escape(b, c);
             from = at + 1;
         }
         at += size == 0 ? 1 : size;
     }
     if (from < text.size) {
-        wire_append(b, text.data + from, text.size - from);
+        wire_append(b, text.chars + from, text.size - from);
     }
     WIRE_PUT(b, "\"");
 }
@@ -261,15 +261,15 @@ size_t wire_utf8_size(const char *text, size_t left, uint32_t *ret_point)
     return length;
 }
 
-bool wire_is_text(struct wire_text bytes)
+bool wire_is_text(struct bytes bytes)
 {
     size_t at = 0;
     while (at < bytes.size) {
-        at += wire_plain_run(bytes.data + at, bytes.size - at);
+        at += wire_plain_run(bytes.chars + at, bytes.size - at);
         if (at == bytes.size) {
             break;
         }
-        const unsigned char c = (unsigned char)bytes.data[at];
+        const unsigned char c = (unsigned char)bytes.chars[at];
         if (c < 0x80) {
             if ((c < 0x20 && c != '\t' && c != '\r' && c != '\n') || c == 0x7f) {
                 return false;
@@ -278,7 +278,7 @@ bool wire_is_text(struct wire_text bytes)
             continue;
         }
         uint32_t point = 0;
-        const size_t length = wire_utf8_size(bytes.data + at, bytes.size - at, &point);
+        const size_t length = wire_utf8_size(bytes.chars + at, bytes.size - at, &point);
         if (length == 0 || point < 0xa0) { /* U+0080 to U+009F are control characters too. */
             return false;
         }
@@ -287,13 +287,13 @@ bool wire_is_text(struct wire_text bytes)
     return true;
 }
 
-size_t wire_clip(struct wire_text text, size_t size_max)
+size_t wire_clip(struct bytes text, size_t size_max)
 {
     if (text.size <= size_max) {
         return text.size;
     }
     size_t size = size_max;
-    while (size > 0 && ((unsigned char)text.data[size] & 0xc0) == 0x80) {
+    while (size > 0 && ((unsigned char)text.chars[size] & 0xc0) == 0x80) {
         size--;
     }
     return size;
@@ -319,13 +319,13 @@ static const uint8_t sextets[256] = {
     ['/'] = 64,
 };
 
-void wire_put_base64(struct wire_buffer *b, struct wire_text bytes)
+void wire_put_base64(struct wire_buffer *b, struct bytes bytes)
 {
     char *out = wire_reserve(b, bytes.size / 3 * 4 + 4 + 2);
     if (out == NULL) {
         return;
     }
-    const unsigned char *in = (const unsigned char *)bytes.data;
+    const unsigned char *in = (const unsigned char *)bytes.chars;
     size_t at = 0;
     *out++ = '"';
     for (; bytes.size - at >= 3; at += 3) {
@@ -349,12 +349,12 @@ void wire_put_base64(struct wire_buffer *b, struct wire_text bytes)
     assert(b->size <= b->capacity);
 }
 
-bool wire_base64_decode(struct wire_text text, char *ret_bytes, size_t *ret_size)
+bool wire_base64_decode(struct bytes text, char *ret_bytes, size_t *ret_size)
 {
     if (text.size % 4 != 0) {
         return false;
     }
-    const unsigned char *in = (const unsigned char *)text.data;
+    const unsigned char *in = (const unsigned char *)text.chars;
     char *out = ret_bytes;
     for (size_t at = 0; at < text.size; at += 4) {
         const bool last = at + 4 == text.size;

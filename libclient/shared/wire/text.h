@@ -48,15 +48,10 @@ static inline void wire_put_literal(struct wire_buffer *b, const char *literal, 
         wire_put_string(b, value);                                                             \
     } while (0)
 
-static inline struct wire_text wire_text_of(const char *data, size_t size)
-{
-    return (struct wire_text){.data = data, .size = size};
-}
-
-static inline bool wire_text_is(struct wire_text text, const char *word, size_t word_size)
+static inline bool wire_text_is(struct bytes text, const char *word, size_t word_size)
 {
     return text.size == word_size &&
-           (word_size == 0 || memcmp(text.data, word, word_size) == 0);
+           (word_size == 0 || memcmp(text.chars, word, word_size) == 0);
 }
 
 /* Does `text` equal a string literal? */
@@ -78,7 +73,7 @@ void wire_put_number(struct wire_buffer *b, uint64_t value);
 void wire_put_hex(struct wire_buffer *b, uint64_t value);
 
 /* Parses sixteen lower-case hexadecimal digits.  False: `text` is something else. */
-bool wire_hex_decode(struct wire_text text, uint64_t *ret_value);
+bool wire_hex_decode(struct bytes text, uint64_t *ret_value);
 
 /* The number of bytes at the start that are printable ASCII other than '"' and '\\'. */
 size_t wire_plain_run(const char *data, size_t size);
@@ -89,13 +84,13 @@ size_t wire_utf8_size(const char *text, size_t left, uint32_t *ret_point);
 
 /* Prints a JSON string with its quotes.  A byte that isn't UTF-8 becomes U+FFFD: labels and
  * principals can come from other cells in binary messages, and must not break a reply. */
-void wire_put_string(struct wire_buffer *b, struct wire_text text);
+void wire_put_string(struct wire_buffer *b, struct bytes text);
 
 /* Prints a JSON string whose text needs no escapes. */
-void wire_put_plain_string(struct wire_buffer *b, struct wire_text text);
+void wire_put_plain_string(struct wire_buffer *b, struct bytes text);
 
 /* Prints bytes as a JSON string of padded standard base64. */
-void wire_put_base64(struct wire_buffer *b, struct wire_text bytes);
+void wire_put_base64(struct wire_buffer *b, struct bytes bytes);
 
 /* The most bytes that `size` characters of base64 can decode to. */
 static inline size_t wire_base64_bound(size_t size)
@@ -106,19 +101,19 @@ static inline size_t wire_base64_bound(size_t size)
 /* Decodes into `ret_bytes`, which has room for wire_base64_bound() bytes.  Each content has
  * only one valid encoding: standard alphabet, padded, no white space, unused bits zero.  False:
  * `text` is something else. */
-bool wire_base64_decode(struct wire_text text, char *ret_bytes, size_t *ret_size);
+bool wire_base64_decode(struct bytes text, char *ret_bytes, size_t *ret_size);
 
-static inline struct wire_text wire_word(const char *word)
+static inline struct bytes wire_word(const char *word)
 {
-    return wire_text_of(word, strlen(word));
+    return bytes_of(word, strlen(word));
 }
 
 /* "file" or "directory", "exclusive" or "shared". */
-const char *wire_kind_name(enum wire_kind kind);
-const char *wire_mode_name(enum wire_mode mode);
+const char *wire_kind_name(enum lease_kind kind);
+const char *wire_mode_name(enum lease_mode mode);
 
 /* The size of the longest prefix of UTF-8 `text` that has at most `size_max` bytes and does not
  * end within a character. */
-size_t wire_clip(struct wire_text text, size_t size_max);
+size_t wire_clip(struct bytes text, size_t size_max);
 
 #endif

@@ -34,11 +34,11 @@ struct wire_value {
     enum wire_type type;
     uint32_t count;        /* ARRAY, OBJECT: the number of its direct elements. */
     uint32_t span;         /* Distance in the list to the next value of the same level. */
-    struct wire_text name; /* For a member of an object. */
+    struct bytes name; /* For a member of an object. */
     union {
         int64_t integer;
         double real;
-        struct wire_text text;
+        struct bytes text;
     };
 };
 
@@ -83,7 +83,7 @@ static inline const struct wire_value *wire_member(const struct wire_value *obje
     const uint32_t count = wire_is(object, WIRE_TYPE_OBJECT) ? object->count : 0;
     const struct wire_value *member = wire_first(object);
     for (uint32_t i = 0; i < count; i++, member = wire_next(member)) {
-        if (member->name.size == size && memcmp(member->name.data, name, size) == 0) {
+        if (member->name.size == size && memcmp(member->name.chars, name, size) == 0) {
             return member;
         }
     }
@@ -92,13 +92,13 @@ static inline const struct wire_value *wire_member(const struct wire_value *obje
 
 /* Appends a value to the list; NULL: out of memory.  The values before it may move. */
 struct wire_value *wire_value_add(struct wire_memory *m, enum wire_type type,
-                                  struct wire_text name);
+                                  struct bytes name);
 
 /* Parses a line in one pass if it is in the plain form, which clients and servers usually
  * write.  In the plain form the only numbers are integers of up to 15 digits, strings have no
  * \b, \f or \u escapes, and objects have at most 64 members.  `ret_id` is the text of the
  * top-level member "id".  False: the line is in another form or not valid; wire_jansson_load()
  * finds out. */
-bool wire_plain_load(struct wire_memory *m, struct wire_text line, struct wire_text *ret_id);
+bool wire_plain_load(struct wire_memory *m, struct bytes line, struct bytes *ret_id);
 
 #endif

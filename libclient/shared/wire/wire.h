@@ -15,7 +15,7 @@
 #define LIBCLIENT_SHARED_WIRE_WIRE_H
 
 #include "lease/api/reports.h"
-#include "lease/api/watch_cursor.h"
+#include "lease/api/request.h"
 #include "libclient/shared/wire/names.h"
 
 #include <stdbool.h>
@@ -30,26 +30,10 @@ enum {
     WIRE_SESSION_ID = 16, /* Hexadecimal digits of a session's id. */
     WIRE_SECRET = 32,     /* Hexadecimal digits of its secret. */
     WIRE_SESSION_KEY = WIRE_SESSION_ID + 1 + WIRE_SECRET, /* "ID-SECRET": member `session`. */
-    WIRE_LABEL_MAX = 128,
-    WIRE_ACK_RANGES_MAX = 16,
-    WIRE_LEASE_MS_MIN = 1000, /* Lease of a session. */
-    WIRE_LEASE_MS_MAX = 60000,
-    WIRE_DELAY_MS_MAX = 60000,     /* Lock-delay. */
-    WIRE_WATCHES_MAX = 1000,       /* In one watch.add or watch.remove. */
-    WIRE_INVALIDATE_MAX = 1000,    /* Names in one cache.invalidate. */
-    WIRE_READ_WAIT_MS_MAX = 60000, /* How long a sequential read may wait for its revision. */
-    WIRE_ACL_NAME_MAX = 64,        /* Bytes of an ACL's name. */
-    WIRE_PRINCIPAL_MAX = 64,       /* Bytes of a principal's name. */
-    WIRE_PLACES_MAX = 10000,       /* Places of a lock. */
-    WIRE_TXN_MAX = 128,            /* Conditions and operations of a transaction together. */
-    WIRE_PARTNERS_MAX = 32,        /* Elements of a transaction's `sessions`. */
-    WIRE_SEQUENCE_DIGITS = 16,     /* Digits at the end of a numbered name. */
-    WIRE_RIGHTS = 3,               /* Read, write, change: always in this order. */
     WIRE_REPLICA_MAX = 65535,
     WIRE_HISTORY_MIN = 1024 * 1024, /* Bytes of history that an operator may set. */
     WIRE_HISTORY_MAX = 1024 * 1024 * 1024,
     WIRE_ADDRESS_MAX = 127, /* Bytes of a replica's address. */
-    WIRE_CURSOR_MAX = 32,   /* Bytes of a cursor in a snapshot. */
     WIRE_CREDENTIAL_MAX = 128,
 };
 
@@ -90,108 +74,27 @@ void wire_memory_prefetch(const struct wire_memory *m);
 
 /* ---------------------------------------------------------------- requests */
 
-enum wire_kind { WIRE_KIND_NONE, WIRE_FILE, WIRE_DIRECTORY };
-
-/* `wait_ms` of an acquire that waits for ever.  The member is left out of the JSON then. */
-#define WIRE_FOR_EVER UINT64_MAX
-#define WIRE_WAIT_MS_MAX UINT32_MAX /* Longest limited wait of an acquire. */
-#define WIRE_AGE_MS_MAX UINT32_MAX  /* Highest `max_age_ms` of a read. */
-
-/* `ttl_ms` of a file that doesn't expire.  In JSON 0. */
-#define WIRE_NO_TTL UINT64_MAX
-#define WIRE_TTL_MS_MIN UINT64_C(1000)
-#define WIRE_TTL_MS_MAX (UINT64_C(3650) * 24 * 3600 * 1000)
-
-struct wire_range {
-    uint64_t first, last;
-};
-
-/* A lock on which a write depends.  In JSON `"if_held":"NAME:MODE:TOKEN"` or, for whatever the
- * request's own session holds, `"if_lock":"NAME"`. */
-struct wire_guard {
-    struct wire_text name; /* `data` NULL: there is no such condition. */
-    enum wire_mode mode;   /* WIRE_MODE_NONE without a token. */
-    uint64_t token;        /* 0: `if_lock`. */
-};
-
-/* A condition of a transaction: {"name":NAME} with one of these members, or one of
- * {"held":"NAME:MODE:TOKEN"} and {"lock":NAME}. */
-enum wire_test {
-    WIRE_IF_EXISTS = 1, /* "exists":true */
-    WIRE_IF_MISSING,    /* "exists":false */
-    WIRE_IF_GENERATION, /* "generation":7; 0: the node is missing. */
-    WIRE_IF_INSTANCE,   /* "instance":7 */
-    WIRE_IF_CONTENT,    /* "content":"...", or "content_base64" */
-    WIRE_IF_LOCKED,     /* "locked":true */
-    WIRE_IF_FREE,       /* "locked":false */
-    WIRE_IF_HELD,       /* "held" or "lock" */
-};
-
-struct wire_condition {
-    enum wire_test test;
-    struct wire_text name;
-    uint64_t number;          /* GENERATION, INSTANCE. */
-    struct wire_text content; /* CONTENT. */
-    struct wire_guard guard;  /* HELD. */
-};
-
-/* An element of `watches` in watch.add: {"watch":1,"name":...} and optionally "scope" (default
- * node), "kinds" (a list of words; default all), "from", "cursor", "if_instance", "content",
- * "old_content" and "each" (default false). */
-struct wire_watch {
-    uint64_t watch;
-    struct wire_text name;
-    enum wire_scope scope;
-    uint32_t watched;     /* Bits of enum wire_watched. */
-    uint64_t from;        /* WIRE_ANY: from now on. */
-    uint64_t if_instance; /* WIRE_ANY: any. */
-    bool content, old;
-    bool each;       /* Changes are never coalesced. */
-    bool has_cursor; /* Events carry cursors.  Unless `cursor` is empty, it replaces `from`. */
-    struct watch_cursor cursor;
-};
-
-/* A position in a snapshot.  In JSON each byte is two hexadecimal digits. */
-struct wire_snapshot_cursor {
-    /* 0 means the start of the snapshot.  In a piece's `next` it means that no piece follows. */
-    uint8_t size;
-    uint8_t bytes[WIRE_CURSOR_MAX];
-};
-
-/* Proves that a directory was given to another cell of the group.  In JSON 32 hexadecimal
- * digits. */
-struct wire_ticket {
-    uint64_t number, secret; /* `number` 0, and not printed: there is none. */
-};
-
-/* An element of `sessions` in node.txn: the client's session in another cell of the group.  In
- * JSON {"cell":ID,"session":KEY}. */
-struct wire_partner {
-    uint64_t cell, session;
-    struct wire_text secret;
-};
-
 /* A request of any method.  The tables in requests/ say which methods have which members, and what
  * the members are called in JSON.  A member that is 0 or NULL is not given, unless its comment
  * names a different value for that. */
 struct wire_request {
-    struct wire_text id; /* As JSON text: a number, a string or null. */
+    struct bytes id; /* As JSON text: a number, a string or null. */
     enum operation method;
-    struct wire_text name;
+    struct bytes name;
     bool has_content;
-    struct wire_text content; /* In the methods of groups: an encoded command or message. */
+    struct bytes content; /* In the methods of groups: an encoded command or message. */
     /* The kind of a new node.  NODE_OPEN without a kind requires that the node exists. */
-    enum wire_kind kind;
-    struct wire_guard guard;
-    uint64_t ttl_ms; /* May be WIRE_NO_TTL. */
+    enum lease_kind kind;
+    struct lease_guard guard;
+    uint64_t ttl_ms; /* May be LEASE_TTL_NONE. */
     bool sequential;
     bool ephemeral;
     bool parents; /* Also create the missing directories above a new node. */
     bool at_root; /* In a group: only the root cell may execute it on acl/ or the root. */
     bool replace; /* NODE_OPEN: take over an existing ephemeral file, and write `content`. */
-    uint64_t if_generation; /* WIRE_ANY: no condition.  NODE_SET_ACL: the ACL generation. */
-    uint64_t if_instance;   /* WIRE_ANY: no condition. */
-    struct wire_text after;
+    uint64_t if_generation; /* LEASE_ANY: no condition.  NODE_SET_ACL: the ACL generation. */
+    uint64_t if_instance;   /* LEASE_ANY: no condition. */
+    struct bytes after;
     uint32_t limit;
 
     /* How new the state must be from which a read is answered. */
@@ -207,21 +110,21 @@ struct wire_request {
 
     /* NODE_SET_ACL: the name of the ACL for each right; "" permits everyone.  A right whose `data`
      * is NULL keeps its ACL. */
-    struct wire_text acl[WIRE_RIGHTS];
+    struct bytes acl[LEASE_RIGHTS];
 
     /* For requests of a session: the key that session.open returned, and the numbers by which
      * the cell recognises a retry. */
     bool has_session;
     uint64_t session;
-    struct wire_text secret;
+    struct bytes secret;
     uint64_t request; /* Every command of a session has a number. */
     uint64_t ack_floor;
-    struct wire_range acks[WIRE_ACK_RANGES_MAX];
+    struct lease_range acks[LEASE_ACK_RANGES_MAX];
     uint32_t acks_count;
 
     uint64_t lease_ms;
-    struct wire_text label;
-    enum wire_mode mode; /* LOCK_CHECK: `name`, `mode` and `token` are those of the sequencer. */
+    struct bytes label;
+    enum lease_mode mode; /* LOCK_CHECK: `name`, `mode` and `token` are those of the sequencer. */
     uint64_t wait_ms;    /* LOCK_ACQUIRE: 0 is a try; WIRE_FOR_EVER if not given. */
     bool create;
     uint64_t places; /* The capacity of a semaphore. */
@@ -238,16 +141,16 @@ struct wire_request {
     uint32_t unwatch_count; /* Elements of `removed_watches`. */
 
     uint64_t replica;         /* The member to change, or the master's successor. */
-    struct wire_text address; /* MEMBER_ADD: "HOST:PORT" for the new member's peers. */
+    struct bytes address; /* MEMBER_ADD: "HOST:PORT" for the new member's peers. */
     bool read_replica;        /* MEMBER_ADD. */
     uint64_t history_bytes;
     /* CELL_CONFIGURE sets the quota of the directory `name` or of `principal`, and not
      * `history_bytes`. */
     bool sets_quota;
-    struct wire_text principal;
-    uint64_t quota_nodes, quota_bytes; /* WIRE_ANY: no limit. */
+    struct bytes principal;
+    uint64_t quota_nodes, quota_bytes; /* LEASE_ANY: no limit. */
     /* NODE_TXN.  An operation is a request without id, session and level. */
-    const struct wire_condition *conditions;
+    const struct lease_condition *conditions;
     const struct wire_request *then;
     const struct wire_request *otherwise;
     uint32_t conditions_count, then_count, otherwise_count;
@@ -255,28 +158,28 @@ struct wire_request {
      * cell is the coordinator, by default the name of the first operation. */
     uint32_t partners_count;
     const struct wire_partner *partners;
-    struct wire_text home;
+    struct bytes home;
     uint64_t slot; /* CELL_BACKUP: the snapshot to continue, at the cursor `at`. */
     struct wire_snapshot_cursor at;
     uint8_t max_level; /* CELL_BACKUP: the highest cell level that the client can load. */
     /* CELL_BACKUP: requests no piece, but reports a good backup of this age. */
     uint32_t stored_age_ms;
-    struct wire_text credential; /* CLIENT_IDENTIFY; without it, the client only asks. */
+    struct bytes credential; /* CLIENT_IDENTIFY; without it, the client only asks. */
 
     /* SESSION_BIND: the ids of another cell and of a session there.  Both 0: the binding ends. */
     uint64_t cell, partner;
     uint64_t subject; /* The id of the session to end, or of the only session to list. */
-    struct wire_ticket ticket;
+    struct group_ticket ticket;
 };
 
 /* Iterates over the names of a transaction's nodes and locks, beginning with the first operation's
  * node.  `*at` begins as 0.  A name may occur several times.  False: there is no further name. */
 bool wire_txn_next_name(const struct wire_request *txn, uint32_t *at,
-                        struct wire_text *ret_name);
+                        struct bytes *ret_name);
 
 /* Parses "NAME:MODE:TOKEN".  False: it is not a sequencer. */
-bool wire_parse_sequencer(struct wire_text text, struct wire_text *ret_name,
-                          enum wire_mode *ret_mode, uint64_t *ret_token);
+bool wire_parse_sequencer(struct bytes text, struct bytes *ret_name,
+                          enum lease_mode *ret_mode, uint64_t *ret_token);
 
 /* Why a line was refused.  `id` is "null" if the line has no valid id. */
 struct wire_refusal {
@@ -287,7 +190,7 @@ struct wire_refusal {
 };
 
 /* Parses one line, without its newline.  False: see `ret_refusal`. */
-bool wire_parse_request(struct wire_memory *m, struct wire_text line,
+bool wire_parse_request(struct wire_memory *m, struct bytes line,
                         struct wire_request *ret_request, struct wire_refusal *ret_refusal);
 
 void wire_print_request(struct wire_buffer *b, const struct wire_request *request);
@@ -298,31 +201,14 @@ void wire_print_request(struct wire_buffer *b, const struct wire_request *reques
  * structs means in JSON, and when it is printed.  The structs of cell.status, cell.overview and
  * session.list are in lease/api/reports.h. */
 
-struct wire_stat {
-    enum wire_kind kind;
-    uint64_t instance, generation, lock_generation, acl_generation;
-    uint64_t checksum;
-    uint64_t revision;
-    uint64_t modified_ms; /* Unix time, for information only. */
-    uint64_t size, children;
-    uint64_t lock_token; /* The fencing token of the current holding; 0: not locked. */
-    bool ephemeral;
-};
-
 /* The result of an operation of a transaction. */
 struct wire_result {
     bool has_stat;
-    struct wire_stat stat;
+    struct lease_stat stat;
     bool created;
     bool has_content;
-    struct wire_text content;
-    struct wire_text name; /* The name of a numbered node; otherwise empty. */
-};
-
-struct wire_child {
-    struct wire_text name;
-    struct wire_stat stat;
-    bool denied; /* The client may not read this child, so `stat` has only its kind. */
+    struct bytes content;
+    struct bytes name; /* The name of a numbered node; otherwise empty. */
 };
 
 /* A holder or waiter of a lock, or a former holder whose lock-delay runs. */
@@ -331,10 +217,10 @@ struct wire_claim {
     bool delayed;      /* The holder has failed, and its lock-delay runs. */
     uint64_t delay_ms; /* If held or delayed: the lock-delay. */
     uint64_t left_ms;  /* If delayed: how long the lock stays closed. */
-    enum wire_mode mode;
+    enum lease_mode mode;
     uint64_t places;  /* The capacity of a semaphore; 0: an ordinary lock. */
     uint64_t session; /* The session's public id. */
-    struct wire_text label;
+    struct bytes label;
     uint64_t handle;
     uint64_t token;    /* If held or delayed. */
     uint64_t since_ms; /* Unix time, for information only. */
@@ -342,7 +228,7 @@ struct wire_claim {
 
 /* A lock with its claims. */
 struct wire_lock {
-    struct wire_text name;
+    struct bytes name;
     uint64_t instance; /* Of its node; `next` of a page that ends here. */
     /* Holders, then delayed claims, then waiters in FIFO order. */
     const struct wire_claim *claims;
@@ -366,17 +252,17 @@ struct wire_snapshot_piece {
     uint64_t cell_level;                  /* 0: the replica is older than 0.4.0. */
     bool wrapped;                         /* The rows belong to a wrapper. */
     uint64_t checksum;                    /* Of `data`. */
-    struct wire_text data;
+    struct bytes data;
 };
 
 struct wire_reply {
-    struct wire_text id;   /* As JSON text. */
+    struct bytes id;   /* As JSON text. */
     enum wire_error error; /* WIRE_OK: this is a result. */
 
     /* Only in errors. */
-    struct wire_text message; /* Empty: the default message. */
+    struct bytes message; /* Empty: the default message. */
     /* NOT_MASTER: the master's address for clients, or empty. */
-    struct wire_text master;
+    struct bytes master;
     uint64_t master_id;
 
     /* In results, and in errors that the state decided. */
@@ -392,17 +278,17 @@ struct wire_reply {
     const struct wire_quota *quota;
     /* NODE_TXN: the list that refused the transaction ("if", "then" or "else"; empty: none did),
      * and the index in that list.  The names are those of the JSON members. */
-    struct wire_text refused_part;
+    struct bytes refused_part;
     uint64_t refused_place;
 
     bool has_stat; /* Also in CONFLICT: the node as it is. */
-    struct wire_stat stat;
+    struct lease_stat stat;
     bool created; /* NODE_PUT, NODE_OPEN. */
-    struct wire_text name; /* NODE_CREATE of a numbered node: its name; else empty, and not
+    struct bytes name; /* NODE_CREATE of a numbered node: its name; else empty, and not
                             * printed. */
     /* NODE_STAT: the principal that created the node, its quota, and the time after which the
      * file expires without a write.  Printed if known. */
-    struct wire_text owner;
+    struct bytes owner;
     const struct wire_quota *owner_quota;
     uint64_t ttl_ms, ttl_left_ms;
     bool succeeded; /* NODE_TXN: all conditions held. */
@@ -410,8 +296,8 @@ struct wire_reply {
     uint32_t results_count;
     bool has_content;
     /* NODE_GET.  Printed as `content`, or as `content_base64` if it is not text. */
-    struct wire_text content;
-    const struct wire_child *children; /* NODE_LIST. */
+    struct bytes content;
+    const struct lease_child *children; /* NODE_LIST. */
     uint32_t children_count;
     bool more;
     const struct wire_status *status;
@@ -419,7 +305,7 @@ struct wire_reply {
     const struct wire_sessions *sessions; /* SESSION_LIST. */
 
     uint64_t session; /* SESSION_OPEN: with `secret` its key. */
-    struct wire_text secret;
+    struct bytes secret;
     uint64_t lease_ms; /* SESSION_OPEN, SESSION_KEEPALIVE. */
     /* SESSION_OPEN, SESSION_KEEPALIVE, CACHE_BEGIN: the cache lease.  0, and not printed:
      * none. */
@@ -436,10 +322,10 @@ struct wire_reply {
     uint64_t age_ms; /* Printed with `level`, if known. */
     /* NODE_GET_ACL: printed as `"acl":{"read":...,"write":...,"change":...}`. */
     bool has_acl;
-    struct wire_text acl[WIRE_RIGHTS];
+    struct bytes acl[LEASE_RIGHTS];
     struct watch_cursor cursor;    /* WATCH_ADD: for the watches that start now. */
     uint64_t token;                /* LOCK_ACQUIRE.  NODE_GET: the member `leader`. */
-    struct wire_text sequencer;    /* LOCK_ACQUIRE: "NAME:MODE:TOKEN". */
+    struct bytes sequencer;    /* LOCK_ACQUIRE: "NAME:MODE:TOKEN". */
     const struct wire_lock *locks; /* LOCK_LIST: one lock with a name, a page without. */
     uint32_t locks_count;
     uint64_t next_instance;  /* LOCK_LIST without a name, if `more`: member `next`. */
@@ -449,7 +335,7 @@ struct wire_reply {
     const struct wire_snapshot_piece *piece; /* CELL_BACKUP; NULL: a backup was reported. */
     /* CLIENT_IDENTIFY: the client's principal, and what determines it: "port", "certificate" or
      * "credential". */
-    struct wire_text principal, identity;
+    struct bytes principal, identity;
     bool is_operator; /* CLIENT_IDENTIFY: by the cell's list of operators. */
     uint64_t via;     /* CLIENT_FORWARD, with `master_id`: the forwarding replica; 0: none. */
     bool identified;  /* CLIENT_FORWARD: the client has a principal.  Isn't printed. */
@@ -458,13 +344,13 @@ struct wire_reply {
      * The report of GROUP_ORDER and GROUP_QUERY is in `content`. */
     uint64_t cell;             /* MOVED: the cell to ask. */
     uint64_t group_epoch;      /* With every position: of this cell's map. */
-    struct wire_ticket ticket; /* MOVED: for group.take at that cell, before the retry. */
+    struct group_ticket ticket; /* MOVED: for group.take at that cell, before the retry. */
     uint64_t bind; /* SESSION_KEEPALIVE, PAUSED: the cell to which the session is to be bound. */
-    struct wire_text endpoints; /* Of `cell` or `bind`, as in the map; empty: not known. */
+    struct bytes endpoints; /* Of `cell` or `bind`, as in the map; empty: not known. */
     /* NODE_LIST of the root: a counter of the migrations to and from this cell, and a name that
      * has left this cell but may not have arrived at its destination. */
     uint64_t moves;
-    struct wire_text given;
+    struct bytes given;
 };
 
 /* Whether the reply refuses a well-formed request because the replica's build, or the cell's
@@ -482,7 +368,7 @@ void wire_print_refusal(struct wire_buffer *b, const struct wire_refusal *refusa
 
 /* Parses a line from a server as the reply to a request of `method`.  The result points into
  * `m`.  False: the line is not a valid reply, and `ret_detail` has the reason. */
-bool wire_parse_reply(struct wire_memory *m, enum operation method, struct wire_text line,
+bool wire_parse_reply(struct wire_memory *m, enum operation method, struct bytes line,
                       struct wire_reply *ret_reply, char ret_detail[WIRE_DETAIL_MAX]);
 
 /* ----------------------------------------------------------- notifications */
@@ -504,15 +390,15 @@ struct wire_event {
     uint64_t count;          /* How many changes the event stands for. */
     /* A gap has a name only if a migration has caused it: the top-level name.  A gap and
      * MOVED_AWAY have none of the following. */
-    struct wire_text name;
-    enum wire_kind kind;     /* In JSON `node_kind`. */
+    struct bytes name;
+    enum lease_kind kind;     /* In JSON `node_kind`. */
     uint64_t instance;
     uint64_t modified_ms; /* Unix time, for information only. */
     uint64_t generation;  /* CREATED, WRITTEN; 0 for a directory without content. */
     uint64_t size;        /* CREATED, WRITTEN, of the content. */
     bool ephemeral;       /* Printed when true. */
     uint64_t session;     /* GRANTED, RELEASED, CONTENDED: 16 hexadecimal digits. */
-    enum wire_mode mode;  /* GRANTED, RELEASED, CONTENDED. */
+    enum lease_mode mode;  /* GRANTED, RELEASED, CONTENDED. */
     uint64_t token;       /* GRANTED, RELEASED. */
     bool failed;          /* RELEASED: the session expired.  DELETED: the file expired.  Printed
                            * when true. */
@@ -521,13 +407,13 @@ struct wire_event {
      * printed. */
     bool wants_content;
     bool has_content;
-    struct wire_text content;
+    struct bytes content;
     /* The same for the old content: `old_content`, `old_content_base64` or
      * `old_content_omitted`. */
     bool wants_old;
     bool has_old;
-    struct wire_text old;
-    struct wire_text principal; /* Printed unless empty. */
+    struct bytes old;
+    struct bytes principal; /* Printed unless empty. */
     struct watch_cursor cursor; /* After this event, if the watch requested cursors. */
 };
 
@@ -538,11 +424,11 @@ struct wire_notification {
     uint64_t revision;       /* PROGRESS. */
     /* PROGRESS: for all watches of the connection, unless one of them may be further. */
     struct watch_cursor cursor;
-    struct wire_text master; /* END: the master's address for clients, or empty. */
+    struct bytes master; /* END: the master's address for clients, or empty. */
     uint64_t master_id;
     uint64_t session;              /* INVALIDATE: public id; in JSON 16 hexadecimal digits. */
     uint64_t number;               /* INVALIDATE. */
-    const struct wire_text *names; /* INVALIDATE: whole names. */
+    const struct bytes *names; /* INVALIDATE: whole names. */
     uint32_t names_count;          /* INVALIDATE; 0: all names. */
     bool all;                      /* INVALIDATE: all names; a printer needn't set it. */
 };
@@ -557,7 +443,7 @@ void wire_print_notification(struct wire_buffer *b, const struct wire_notificati
 
 /* Parses a line without an id from a server.  False: it is not a valid notification.  The
  * notice of an unknown method is WIRE_NO_NOTICE: ignore it. */
-bool wire_parse_notification(struct wire_memory *m, struct wire_text line,
+bool wire_parse_notification(struct wire_memory *m, struct bytes line,
                              struct wire_notification *ret_notification,
                              char ret_detail[WIRE_DETAIL_MAX]);
 
@@ -573,6 +459,6 @@ int wire_error_code(enum wire_error error);
 
 /* May these bytes be sent as a JSON string?  They must be UTF-8 without control characters
  * other than tab, CR and LF. */
-bool wire_is_text(struct wire_text bytes);
+bool wire_is_text(struct bytes bytes);
 
 #endif

@@ -122,7 +122,7 @@ static void admit(struct conn *c, uint64_t now_ms, const struct origin *origin)
     conn_ask_for_place(c);
 }
 
-void conn_take_origin(struct conn *c, uint64_t now_ms, struct wire_text line)
+void conn_take_origin(struct conn *c, uint64_t now_ms, struct bytes line)
 {
     struct origin origin;
     uint8_t *scratch = malloc(line.size / 2 + 1);

@@ -396,7 +396,7 @@ void conns_close(struct conns *all, uint64_t client, const char *reason)
 void conns_extend_deadline(struct conns *all, uint64_t client, uint64_t tag)
 {
     struct conn *c = conn_find(all, client);
-    struct wire_text id;
+    struct bytes id;
     if (c != NULL && c->tags.patient < CONN_WAITING_MAX &&
         tags_find(all->tags, tag, client, &id)) {
         tags_be_patient(all->tags, &c->tags, tag);

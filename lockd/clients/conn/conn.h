@@ -113,7 +113,7 @@ enum {
     /* How long a connection that has carried sessions or watches may be idle.  By then every
      * session without a KeepAlive has expired, so the client has none left, or doesn't use this
      * connection for it. */
-    CONN_SESSION_IDLE_MS = 2 * WIRE_LEASE_MS_MAX,
+    CONN_SESSION_IDLE_MS = 2 * LEASE_SESSION_MS_MAX,
 };
 
 struct conns;

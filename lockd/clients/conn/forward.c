@@ -47,7 +47,7 @@ static void refuse(struct conn *c, const struct wire_request *request, enum wire
                    const char *detail)
 {
     struct wire_refusal refusal = {.error = error, .method = request->method};
-    snprintf(refusal.id, sizeof refusal.id, "%.*s", (int)request->id.size, request->id.data);
+    snprintf(refusal.id, sizeof refusal.id, "%.*s", (int)request->id.size, request->id.chars);
     snprintf(refusal.detail, sizeof refusal.detail, "%s", detail);
     conn_refuse(c, &refusal);
 }
@@ -60,11 +60,11 @@ static bool port_forwards(const struct conn *c)
 
 /* Otherwise a client that has identified itself here would act as its port's principal at the
  * master.  The conditions are those on which the loop takes a credential. */
-static void keep_credential(struct conn *c, struct wire_text text)
+static void keep_credential(struct conn *c, struct bytes text)
 {
     struct credential_digest digest;
     const bool is_private = c->tls != NULL || c->port == c->all->config->listeners_count;
-    if (c->credential != NULL || !is_private || !credential_parse(text.data, text.size, &digest)) {
+    if (c->credential != NULL || !is_private || !credential_parse(text.chars, text.size, &digest)) {
         return;
     }
     c->credential = malloc(sizeof digest);

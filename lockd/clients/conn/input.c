@@ -54,7 +54,7 @@ static uint32_t patient_limit_of(const struct wire_request *request)
 static void refuse_patient(struct conn *c, const struct wire_request *request)
 {
     struct wire_refusal refusal = {.error = WIRE_OVERLOADED, .method = request->method};
-    snprintf(refusal.id, sizeof refusal.id, "%.*s", (int)request->id.size, request->id.data);
+    snprintf(refusal.id, sizeof refusal.id, "%.*s", (int)request->id.size, request->id.chars);
     snprintf(refusal.detail, sizeof refusal.detail,
              "%u acquires and KeepAlives wait on this connection already; not executed",
              c->tags.patient);
@@ -97,14 +97,14 @@ static void handle_request(struct conn *c, uint64_t now_ms, const struct wire_re
 }
 
 /* False: the line must be handled again later. */
-static bool handle_line(struct conn *c, uint64_t now_ms, struct wire_text line)
+static bool handle_line(struct conn *c, uint64_t now_ms, struct bytes line)
 {
     struct conns *all = c->all;
     if (c->use == CONN_UNKNOWN) {
         conn_take_origin(c, now_ms, line);
         return true;
     }
-    if (line.size > 0 && line.data[line.size - 1] == '\r') {
+    if (line.size > 0 && line.chars[line.size - 1] == '\r') {
         line.size--;
     }
     if (line.size == 0) {
@@ -146,7 +146,7 @@ static size_t handle_lines(struct conn *c, uint64_t now_ms, const char *data, si
         conn_ask_for_place(c);
     }
     if (c->use == CONN_RELAYS) {
-        const struct wire_text input = {.data = data, .size = size};
+        const struct bytes input = {.chars = data, .size = size};
         return conn_takes_requests(c) ? conn_relay(c, now_ms, input, scanned) : 0;
     }
     if (c->zookeeper) {
@@ -164,7 +164,7 @@ static size_t handle_lines(struct conn *c, uint64_t now_ms, const char *data, si
             break;
         }
         conn_count_request(c, now_ms, line);
-        if (!handle_line(c, now_ms, (struct wire_text){.data = data + at, .size = line})) {
+        if (!handle_line(c, now_ms, (struct bytes){.chars = data + at, .size = line})) {
             break;
         }
         if (c->due_us != 0) {

@@ -323,7 +323,7 @@ void conn_mark_sent(struct conn *c, size_t sent);
 /* To reply to request `tag`, print the reply with `ret_id` into the buffer that begin returns,
  * then call end.  NULL: the connection has ended. */
 struct wire_buffer *conn_reply_begin(struct conns *all, uint64_t client, uint64_t tag,
-                                     struct wire_text *ret_id);
+                                     struct bytes *ret_id);
 void conn_reply_end(struct conns *all, uint64_t client, uint64_t tag);
 
 /* Bytes that are sent on many connections.  They are printed once, and freed when the last
@@ -338,7 +338,7 @@ void conn_shared_release(struct conn_shared *shared); /* Takes NULL. */
 /* Sends a notification: `head`, which is copied, followed by `shared`, which may be NULL.  If
  * head.data is NULL, there was no memory to print the notification.  The connection is then
  * closed, because a client must not miss one. */
-void conn_notify(struct conns *all, uint64_t client, struct wire_text head,
+void conn_notify(struct conns *all, uint64_t client, struct bytes head,
                  struct conn_shared *shared);
 
 /* window.c */
@@ -479,12 +479,12 @@ bool conn_may_relay(const struct conn *c);   /* It has a partner, and that has r
 
 /* Copies the whole lines of `input`, whose first `scanned` bytes have no newline, to the partner.
  * Returns their size. */
-size_t conn_relay(struct conn *c, uint64_t now_ms, struct wire_text input, size_t scanned);
+size_t conn_relay(struct conn *c, uint64_t now_ms, struct bytes input, size_t scanned);
 void conn_relay_end_of_input(struct conn *c); /* Of a client that has a partner. */
 
 /* admit.c */
 
-void conn_take_origin(struct conn *c, uint64_t now_ms, struct wire_text line);
+void conn_take_origin(struct conn *c, uint64_t now_ms, struct bytes line);
 void conn_mark_identified(struct conn *c); /* The client has a principal now. */
 
 /* recheck.c */

@@ -207,9 +207,9 @@ void conn_link_send_origin(struct conn *link)
 
 /* ------------------------------------------------------------ control lines */
 
-static bool begins_with(struct wire_text line, const char *start)
+static bool begins_with(struct bytes line, const char *start)
 {
-    return line.size >= strlen(start) && memcmp(line.data, start, strlen(start)) == 0;
+    return line.size >= strlen(start) && memcmp(line.chars, start, strlen(start)) == 0;
 }
 
 static void on_accepted(struct conn *link)
@@ -229,19 +229,19 @@ static void on_accepted(struct conn *link)
 }
 
 /* `text` is an error's word, a blank, and the reason. */
-static void on_refused(struct conn_forward *f, struct wire_text text)
+static void on_refused(struct conn_forward *f, struct bytes text)
 {
     static const enum wire_error errors[] = {WIRE_DENIED, WIRE_OVERLOADED, WIRE_NOT_POSSIBLE};
     for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++) {
         const size_t word = strlen(wire_error_name(errors[i])) + 1;
         if (begins_with(text, wire_error_name(errors[i])) && text.size >= word) {
-            refuse_link(f, errors[i], text.data + word, text.size - word);
+            refuse_link(f, errors[i], text.chars + word, text.size - word);
         }
     }
 }
 
 /* Takes a line of the master while control lines may still come.  `line` has its newline. */
-static void take_early_line(struct conn *link, struct wire_text line)
+static void take_early_line(struct conn *link, struct bytes line)
 {
     struct conn_forward *f = link->forward;
     const size_t refused = strlen(CONTROL_REFUSED);
@@ -250,12 +250,12 @@ static void take_early_line(struct conn *link, struct wire_text line)
         f->client->stranger = false;
         conn_mark_requested(f->client);
     } else if (f->rule.state != FORWARD_DIALING) {
-        conn_append(f->client, line.data, line.size);
+        conn_append(f->client, line.chars, line.size);
     } else if (begins_with(line, CONTROL_ACCEPTED)) {
         on_accepted(link);
     } else {
         if (begins_with(line, CONTROL_REFUSED)) {
-            on_refused(f, (struct wire_text){line.data + refused, line.size - refused - 1});
+            on_refused(f, bytes_of(line.data + refused, line.size - refused - 1));
         }
         conn_kill(link, "its peer port refuses the connection; its log has the reason");
     }
@@ -280,24 +280,24 @@ bool conn_may_relay(const struct conn *c)
     return to != NULL && conn_unsent(to) < RELAY_PAUSE;
 }
 
-size_t conn_relay(struct conn *c, uint64_t now_ms, struct wire_text input, size_t scanned)
+size_t conn_relay(struct conn *c, uint64_t now_ms, struct bytes input, size_t scanned)
 {
     struct conn *to = partner_of(c);
     const char *last =
-        input.size > scanned ? memrchr(input.data + scanned, '\n', input.size - scanned) : NULL;
-    size_t whole = last == NULL ? 0 : (size_t)(last - input.data) + 1;
+        input.size > scanned ? memrchr(input.chars + scanned, '\n', input.size - scanned) : NULL;
+    size_t whole = last == NULL ? 0 : (size_t)(last - input.chars) + 1;
     size_t at = 0;
     while (conn_is_link(c) && at < whole && c->state == CONN_OPEN && !c->forward->identified) {
-        const size_t size = (size_t)((const char *)memchr(input.data + at, '\n', whole - at) -
-                                     (input.data + at)) + 1;
-        take_early_line(c, (struct wire_text){.data = input.data + at, .size = size});
+        const size_t size = (size_t)((const char *)memchr(input.chars + at, '\n', whole - at) -
+                                     (input.chars + at)) + 1;
+        take_early_line(c, (struct bytes){.chars = input.chars + at, .size = size});
         at += size;
     }
     if (c->state == CONN_OPEN && c->zookeeper && (!conn_is_link(c) || c->forward->identified)) {
         whole = input.size;
     }
     if (c->state == CONN_OPEN && at < whole) {
-        conn_append(to, input.data + at, whole - at);
+        conn_append(to, input.chars + at, whole - at);
     }
     if (!conn_is_link(c) && input.size - whole >= WIRE_LINE_MAX) {
         conn_refuse_long_line(c, now_ms);

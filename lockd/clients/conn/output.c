@@ -414,7 +414,7 @@ void conn_refuse_overdue(struct conn *c, const struct wire_request *request)
     const struct wire_reply reply = {.id = request->id,
                                      .method = request->method,
                                      .error = WIRE_OVERLOADED,
-                                     .message = {.data = message, .size = sizeof message - 1},
+                                     .message = {.chars = message, .size = sizeof message - 1},
                                      .retry_ms = CONN_OVERDUE_MS};
     report_refusal(c, reply.method, reply.error);
     borrow_buffer(c);
@@ -436,7 +436,7 @@ void conn_refuse_all(struct conn *c, uint64_t now_ms, enum wire_error error, con
 }
 
 struct wire_buffer *conn_reply_begin(struct conns *all, uint64_t client, uint64_t tag,
-                                     struct wire_text *ret_id)
+                                     struct bytes *ret_id)
 {
     struct conn *c = conn_find(all, client);
     if (c == NULL || !tags_find(all->tags, tag, client, ret_id)) {
@@ -473,7 +473,7 @@ void conn_reply_end(struct conns *all, uint64_t client, uint64_t tag)
     on_printed(c, /* capacity= */ 0);
 }
 
-void conn_notify(struct conns *all, uint64_t client, struct wire_text head,
+void conn_notify(struct conns *all, uint64_t client, struct bytes head,
                  struct conn_shared *shared)
 {
     struct conn *c = conn_find(all, client);
@@ -482,7 +482,7 @@ void conn_notify(struct conns *all, uint64_t client, struct wire_text head,
     }
     borrow_buffer(c);
     const size_t capacity = c->out.capacity;
-    wire_append(&c->out, head.data, head.size);
+    wire_append(&c->out, head.chars, head.size);
     if (head.data == NULL || (shared != NULL && !put_piece(c, shared))) {
         c->out.failed = true;
     }

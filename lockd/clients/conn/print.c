@@ -33,7 +33,7 @@ static void send_notice(struct conns *all, uint64_t client, struct conn_shared *
     struct wire_buffer *notice = &all->notice;
     conn_notify(
         all, client,
-        (struct wire_text){.data = notice->failed ? NULL : notice->data, .size = notice->size},
+        (struct bytes){.chars = notice->failed ? NULL : notice->data, .size = notice->size},
         shared);
     if (notice->failed) {
         wire_buffer_free(notice);

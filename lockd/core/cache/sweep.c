@@ -184,7 +184,7 @@ static uint32_t send_invalidations(struct service *s, struct client_cache *c,
         const struct bytes *first = names + count;
         const uint64_t number = ++s->caches->number;
         uint32_t named = 0;
-        while (c->unsent != NULL && (c->drop_all || named < SERVICE_INVALIDATE_MAX)) {
+        while (c->unsent != NULL && (c->drop_all || named < WIRE_INVALIDATE_MAX)) {
             const struct cached_name *name = c->unsent->name;
             names[count++] = bytes_of(name->path, name->path_size);
             c->unsent->number = number;

@@ -131,7 +131,7 @@ static struct twophase_message prepare_for(const struct service *s,
         m.label = session.label;
     }
     for (uint32_t i = 0; i < request->txn->partners_count; i++) {
-        const struct service_partner *partner = &request->txn->partners[i];
+        const struct wire_partner *partner = &request->txn->partners[i];
         if (partner->cell == cell && partner->secret.size <= LEASE_SECRET_MAX) {
             m.session = partner->session;
             lease_secret_hash(partner->secret, m.secret_hash);

@@ -265,7 +265,7 @@ static void release_first(struct service *s, struct watcher *c)
 {
     struct delayed_reply *delayed = take_first(s, c);
     struct service_reply *reply = &delayed->reply;
-    if (reply->has_age && reply->level != SERVICE_LEASE) {
+    if (reply->has_age && reply->level != WIRE_LEASE) {
         reply->has_age = !levels_paused_since(s, delayed->since_ms);
         reply->age_ms = reply->has_age ? reply->age_ms + (s->now_ms - delayed->since_ms) : 0;
     }

@@ -58,7 +58,7 @@ static struct target *target_find(const struct service *s, struct bytes path, ui
 static struct target *target_make(struct service *s, struct bytes path, uint8_t scope)
 {
     assert(path.size <= LEASE_PATH_MAX);
-    assert(scope >= SERVICE_SCOPE_NODE && scope <= SERVICE_SCOPE_SUBTREE);
+    assert(scope >= WIRE_SCOPE_NODE && scope <= WIRE_SCOPE_SUBTREE);
     const uint64_t hash = table_hash_path(s, path);
     struct target *target = target_find(s, path, hash, scope);
     if (target == NULL) {
@@ -194,7 +194,7 @@ struct watch *watch_find(const struct service *s, uint64_t client, uint64_t id)
 }
 
 struct watch *watch_make(struct service *s, struct watcher *c, uint64_t id,
-                         enum service_scope scope, struct bytes path)
+                         enum wire_scope scope, struct bytes path)
 {
     struct watch *w = table_new(s, 1, sizeof *w);
     *w = (struct watch){.interest = interest_make(s, c, target_make(s, path, (uint8_t)scope)),
@@ -225,23 +225,23 @@ void watch_free(struct service *s, struct watch *w)
 
 /* ------------------------------------------------------------------ changes */
 
-/* The bits of enum service_watched that a change matches for a watch of the node itself. */
+/* The bits of enum wire_watched that a change matches for a watch of the node itself. */
 static uint32_t kinds_of_node(const struct lease_event *event)
 {
     switch (event->change) {
     case LEASE_CREATED:
-        return event->kind == LEASE_FILE ? SERVICE_WATCH_CONTENT : 0;
+        return event->kind == LEASE_FILE ? WIRE_WATCH_CONTENT : 0;
     case LEASE_WRITTEN:
-        return SERVICE_WATCH_CONTENT;
+        return WIRE_WATCH_CONTENT;
     case LEASE_DELETED:
-        return SERVICE_WATCH_DELETE;
+        return WIRE_WATCH_DELETE;
     case LEASE_ACL_CHANGED:
-        return SERVICE_WATCH_ACL;
+        return WIRE_WATCH_ACL;
     case LEASE_GRANTED:
     case LEASE_RELEASED:
-        return SERVICE_WATCH_LOCK;
+        return WIRE_WATCH_LOCK;
     case LEASE_CONTENDED:
-        return SERVICE_WATCH_CONFLICT;
+        return WIRE_WATCH_CONFLICT;
     case LEASE_RELOCATED: /* It concerns no single node. */
         break;
     }
@@ -252,7 +252,7 @@ static uint32_t kinds_of_node(const struct lease_event *event)
 static uint32_t kinds_of_child(const struct lease_event *event)
 {
     return event->change == LEASE_CREATED || event->change == LEASE_DELETED
-               ? SERVICE_WATCH_CHILD
+               ? WIRE_WATCH_CHILD
                : 0;
 }
 
@@ -280,19 +280,19 @@ void change_match(struct service *s, struct change *change)
     const uint32_t child = kinds_of_child(&change->event);
     struct bytes path = change->event.path;
     uint64_t hash = table_hash_path(s, path);
-    match_scope(s, change, path, hash, SERVICE_SCOPE_NODE, own);
-    match_scope(s, change, path, hash, SERVICE_SCOPE_SUBTREE, own);
-    const bool subtrees = s->watches->scopes[SERVICE_SCOPE_SUBTREE] > 0;
+    match_scope(s, change, path, hash, WIRE_SCOPE_NODE, own);
+    match_scope(s, change, path, hash, WIRE_SCOPE_SUBTREE, own);
+    const bool subtrees = s->watches->scopes[WIRE_SCOPE_SUBTREE] > 0;
     for (bool is_parent = true; path.size > 0 && (is_parent || subtrees); is_parent = false) {
         path = lease_directory_of(path);
         hash = table_hash_path(s, path);
         if (is_parent && child != 0) {
-            match_scope(s, change, path, hash, SERVICE_SCOPE_NODE, child);
+            match_scope(s, change, path, hash, WIRE_SCOPE_NODE, child);
         }
         if (is_parent) {
-            match_scope(s, change, path, hash, SERVICE_SCOPE_CHILDREN, own | child);
+            match_scope(s, change, path, hash, WIRE_SCOPE_CHILDREN, own | child);
         }
-        match_scope(s, change, path, hash, SERVICE_SCOPE_SUBTREE, own | child);
+        match_scope(s, change, path, hash, WIRE_SCOPE_SUBTREE, own | child);
         s->watches->steps += !is_parent;
     }
 }

@@ -25,7 +25,7 @@
 
 bool watch_covers_all_cells(const struct service *s, struct bytes path, uint8_t scope)
 {
-    return path.size == 0 && scope != SERVICE_SCOPE_NODE && lease_group_map(s->state) != NULL;
+    return path.size == 0 && scope != WIRE_SCOPE_NODE && lease_group_map(s->state) != NULL;
 }
 
 bool watch_is_stray(const struct service *s, const struct watch *w)

@@ -174,7 +174,7 @@ struct walk {
 /* A target whose scope includes a change. */
 struct match {
     struct target *target;
-    uint32_t kinds; /* The bits of enum service_watched that the change matches there. */
+    uint32_t kinds; /* The bits of enum wire_watched that the change matches there. */
     bool is_child;  /* The changed node is below the target's name. */
 };
 
@@ -215,7 +215,7 @@ struct watches {
     struct hash_table interests;
     struct hash_table by_id;
     struct hash_table watchers;
-    uint32_t scopes[SERVICE_SCOPE_SUBTREE + 1]; /* The number of targets with each scope. */
+    uint32_t scopes[WIRE_SCOPE_SUBTREE + 1]; /* The number of targets with each scope. */
     uint64_t serial;                            /* Of the newest watcher. */
 
     /* By principal and client: the watches, their bytes, and the bytes of `pages`. */
@@ -362,7 +362,7 @@ struct watch *watch_find(const struct service *s, uint64_t client, uint64_t id);
 
 /* Creates a watch and adds it to all indexes.  The caller fills in the remaining fields. */
 struct watch *watch_make(struct service *s, struct watcher *c, uint64_t id,
-                         enum service_scope scope, struct bytes path);
+                         enum wire_scope scope, struct bytes path);
 void watch_free(struct service *s, struct watch *w);
 
 /* Sets the matches of the change. */

@@ -25,7 +25,7 @@ enum {
     REMOVED_PLACES = 2048, /* A power of two. */
 };
 
-static_assert((int)REMOVED_PLACES >= 2 * SERVICE_WATCHES_PAGE, "the set is half empty");
+static_assert((int)REMOVED_PLACES >= 2 * WIRE_WATCHES_MAX, "the set is half empty");
 
 /* One watch of a page.  The paths of all watches follow after the last one. */
 struct page_watch {
@@ -92,7 +92,7 @@ static void page_fill(const struct service *s, struct watch_page *page,
 {
     uint8_t *paths = (uint8_t *)&page->watches[page->count];
     for (uint32_t i = 0; i < page->count; i++) {
-        const struct service_watch *from = &request->watches[i];
+        const struct wire_watch *from = &request->watches[i];
         struct bytes path = bytes_of(NULL, 0);
         const bool named = name_path(s, from->name, /* prefix= */ false, &path);
         assert(named);
@@ -103,7 +103,7 @@ static void page_fill(const struct service *s, struct watch_page *page,
             .if_instance = from->if_instance,
             .path_size = (uint16_t)path.size,
             .scope = (uint8_t)from->scope,
-            .watched = (uint8_t)(from->watched & SERVICE_WATCH_ALL),
+            .watched = (uint8_t)(from->watched & WIRE_WATCHED_ALL),
             .content = from->content,
             .old = from->old,
             .each = from->each,
@@ -155,7 +155,7 @@ void watch_request(struct service *s, uint64_t now_ms, const struct service_requ
     if (!page_paths(s, request, &bytes)) {
         return;
     }
-    if (request->watches_count > SERVICE_WATCHES_PAGE) {
+    if (request->watches_count > WIRE_WATCHES_MAX) {
         reply_to(s, request, SERVICE_TOO_LARGE);
         return;
     }
@@ -231,7 +231,7 @@ static void remove_from_pages(struct service *s, const struct service_request *r
     if (page == NULL) {
         return;
     }
-    assert(request->unwatch_count <= SERVICE_WATCHES_PAGE);
+    assert(request->unwatch_count <= WIRE_WATCHES_MAX);
     uint16_t places[REMOVED_PLACES] = {0};
     for (uint32_t i = 0; i < request->unwatch_count; i++) {
         *removed_place(s, request, places, request->removed_watches[i]) = (uint16_t)(i + 1);
@@ -293,7 +293,7 @@ static uint64_t set_watch(struct service *s, const struct watch_page *page,
     struct watcher *c = watcher_make(s, page->asker.client);
     watcher_rewind(s, c, start);
     c->mixed = c->count > 0 && (c->mixed || c->watches->principal != page->asker.principal);
-    struct watch *w = watch_make(s, c, from->watch, (enum service_scope)from->scope, path);
+    struct watch *w = watch_make(s, c, from->watch, (enum wire_scope)from->scope, path);
     watch_budget_add(s, &page->asker, w);
     w->principal = page->asker.principal;
     w->if_instance = from->if_instance;

@@ -165,7 +165,7 @@ static void report_hosts(struct budget_report *report, const char *budget, uint6
     struct wire_budget *row =
         budget_report_add(report, budget, used, limit, share_part(&all->whole, 0));
     row->host = row->user;
-    row->user = service_wire_text(used > 0 ? ZK_TEXT("zookeeper") : ZK_TEXT(""));
+    row->user = used > 0 ? ZK_TEXT("zookeeper") : ZK_TEXT("");
 }
 
 /* Counting takes time for each connection, so a flood of requests for the status shares a count. */
@@ -188,8 +188,8 @@ static void report_buffers(struct service *s, struct budget_report *report)
     if (count->used > 0) {
         struct wire_budget *row = budget_report_add(report, "zookeeper_buffer_bytes", count->used,
                                                     zk_budget_buffers(s), /* user= */ NULL);
-        row->user = service_wire_text(ZK_TEXT("zookeeper"));
-        row->host = service_wire_text(bytes_of(count->host, strlen(count->host)));
+        row->user = ZK_TEXT("zookeeper");
+        row->host = bytes_of(count->host, strlen(count->host));
         row->user_amount = count->host_bytes;
     }
 }

@@ -6,24 +6,24 @@
 
 #include <string.h>
 
-static const struct wire_text no_path = {.data = ""};
+static const struct bytes no_path = {.chars = ""};
 
 /* ------------------------------------------------------------------------ links */
 
-struct wire_text frame_path_of(struct wire_text name)
+struct bytes frame_path_of(struct bytes name)
 {
     static const char prefix[] = "/ls/";
     const size_t skip = sizeof prefix - 1;
-    if (name.size < skip || memcmp(name.data, prefix, skip) != 0) {
+    if (name.size < skip || memcmp(name.chars, prefix, skip) != 0) {
         return name;
     }
-    const char *slash = memchr(name.data + skip, '/', name.size - skip);
+    const char *slash = memchr(name.chars + skip, '/', name.size - skip);
     return slash == NULL ? no_path
-                         : wire_text_of(slash + 1, name.size - (size_t)(slash + 1 - name.data));
+                         : bytes_of(slash + 1, name.size - (size_t)(slash + 1 - name.chars));
 }
 
 void frame_put_url(struct wire_buffer *b, const struct frame *frame, const char *view,
-                   struct wire_text path)
+                   struct bytes path)
 {
     if (frame->depth == 0) {
         HTML(b, "./");
@@ -36,7 +36,7 @@ void frame_put_url(struct wire_buffer *b, const struct frame *frame, const char 
 }
 
 void frame_begin_link(struct wire_buffer *b, const struct frame *frame, const char *view,
-                      struct wire_text path)
+                      struct bytes path)
 {
     HTML(b, "<a href=\"");
     frame_put_url(b, frame, view, path);
@@ -44,7 +44,7 @@ void frame_begin_link(struct wire_buffer *b, const struct frame *frame, const ch
 }
 
 static void put_linked(struct wire_buffer *b, const struct frame *frame, const char *view,
-                       struct wire_text path, struct wire_text text)
+                       struct bytes path, struct bytes text)
 {
     if (!frame->has_views) {
         html_name(b, text);
@@ -58,13 +58,13 @@ static void put_linked(struct wire_buffer *b, const struct frame *frame, const c
 }
 
 void frame_put_node(struct wire_buffer *b, const struct frame *frame, const char *view,
-                    struct wire_text name)
+                    struct bytes name)
 {
     put_linked(b, frame, view, frame_path_of(name), name.size > 0 ? name : wire_word("/"));
 }
 
 void frame_put_session(struct wire_buffer *b, const struct frame *frame, uint64_t session,
-                       struct wire_text label)
+                       struct bytes label)
 {
     char name[] = "session 0123456789abcdef";
     char *id = name + sizeof name - 1 - HEX_U64_DIGITS;
@@ -72,7 +72,7 @@ void frame_put_session(struct wire_buffer *b, const struct frame *frame, uint64_
     put_linked(b, frame, "session/", wire_word(id), label.size > 0 ? label : wire_word(name));
 }
 
-void frame_put_principal(struct wire_buffer *b, struct wire_text principal)
+void frame_put_principal(struct wire_buffer *b, struct bytes principal)
 {
     if (principal.size > 0) {
         HTML(b, " <small>principal ");

@@ -39,23 +39,23 @@ void frame_begin_body(struct wire_buffer *b, const struct frame *frame, enum fra
 
 /* Appends the URL of a page: `view`, which is a literal such as "files/", and then `path`. */
 void frame_put_url(struct wire_buffer *b, const struct frame *frame, const char *view,
-                   struct wire_text path);
+                   struct bytes path);
 
 /* Appends the start tag of a link to that URL. */
 void frame_begin_link(struct wire_buffer *b, const struct frame *frame, const char *view,
-                      struct wire_text path);
+                      struct bytes path);
 
 /* These append a link if the console has views, and otherwise only its text.  `name` is a path or a
  * full name.  A session without a label is named by its id. */
 void frame_put_node(struct wire_buffer *b, const struct frame *frame, const char *view,
-                    struct wire_text name);
+                    struct bytes name);
 void frame_put_session(struct wire_buffer *b, const struct frame *frame, uint64_t session,
-                       struct wire_text label);
+                       struct bytes label);
 
 /* Appends as whom a client acts, if that is known. */
-void frame_put_principal(struct wire_buffer *b, struct wire_text principal);
+void frame_put_principal(struct wire_buffer *b, struct bytes principal);
 
 /* Removes "/ls/CELL/" from a full name, and returns any other text as it is. */
-struct wire_text frame_path_of(struct wire_text name);
+struct bytes frame_path_of(struct bytes name);
 
 #endif

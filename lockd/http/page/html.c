@@ -89,7 +89,7 @@ static void put_code_point(struct wire_buffer *b, uint32_t point)
     wire_put_literal(b, text, size);
 }
 
-static void put_escaped(struct wire_buffer *b, struct wire_text text, bool lines)
+static void put_escaped(struct wire_buffer *b, struct bytes text, bool lines)
 {
     if (text.size == 0) {
         return;
@@ -97,14 +97,14 @@ static void put_escaped(struct wire_buffer *b, struct wire_text text, bool lines
     size_t from = 0; /* Bytes before it have been appended. */
     for (size_t at = 0; at < text.size;) {
         uint32_t point;
-        const size_t size = decode(text.data + at, text.size - at, &point);
-        const char *entity = size == 1 ? entity_of(text.data[at]) : NULL;
+        const size_t size = decode(text.chars + at, text.size - at, &point);
+        const char *entity = size == 1 ? entity_of(text.chars[at]) : NULL;
         if (size > 0 && (entity == NULL ? !is_hidden(point)
                                         : lines && (point == '\t' || point == '\n'))) {
             at += size;
             continue;
         }
-        wire_append(b, text.data + from, at - from);
+        wire_append(b, text.chars + from, at - from);
         if (size == 0) {
             HTML(b, "\xef\xbf\xbd"); /* U+FFFD */
         } else if (lines && point == '\r') {
@@ -117,24 +117,24 @@ static void put_escaped(struct wire_buffer *b, struct wire_text text, bool lines
         at += size > 0 ? size : 1;
         from = at;
     }
-    wire_append(b, text.data + from, text.size - from);
+    wire_append(b, text.chars + from, text.size - from);
 }
 
-void html_text(struct wire_buffer *b, struct wire_text text)
+void html_text(struct wire_buffer *b, struct bytes text)
 {
     put_escaped(b, text, /* lines= */ false);
 }
 
-void html_lines(struct wire_buffer *b, struct wire_text text)
+void html_lines(struct wire_buffer *b, struct bytes text)
 {
     put_escaped(b, text, /* lines= */ true);
 }
 
-bool html_is_legible(struct wire_text text, bool lines)
+bool html_is_legible(struct bytes text, bool lines)
 {
     for (size_t at = 0, size = 0; at < text.size; at += size) {
         uint32_t point;
-        size = decode(text.data + at, text.size - at, &point);
+        size = decode(text.chars + at, text.size - at, &point);
         if (size == 0 || (is_hidden(point) && !(lines && is_layout(point)))) {
             return false;
         }
@@ -149,12 +149,12 @@ static bool is_unreserved(char c)
            c == '_' || c == '.' || c == '/' || c == ':';
 }
 
-static void put_encoded(struct wire_buffer *b, struct wire_text text, const char *mark)
+static void put_encoded(struct wire_buffer *b, struct bytes text, const char *mark)
 {
     for (size_t i = 0; i < text.size; i++) {
-        const uint8_t byte = (uint8_t)text.data[i];
-        if (is_unreserved(text.data[i])) {
-            wire_put_literal(b, text.data + i, 1);
+        const uint8_t byte = (uint8_t)text.chars[i];
+        if (is_unreserved(text.chars[i])) {
+            wire_put_literal(b, text.chars + i, 1);
         } else {
             const char digits[] = {hex_digit(byte >> 4), hex_digit(byte & 0xf)};
             wire_put_literal(b, mark, strlen(mark));
@@ -163,19 +163,19 @@ static void put_encoded(struct wire_buffer *b, struct wire_text text, const char
     }
 }
 
-void html_url_text(struct wire_buffer *b, struct wire_text text)
+void html_url_text(struct wire_buffer *b, struct bytes text)
 {
     put_encoded(b, text, "%");
 }
 
-void html_shell_word(struct wire_buffer *b, struct wire_text text)
+void html_shell_word(struct wire_buffer *b, struct bytes text)
 {
     size_t plain = 0;
-    while (plain < text.size && is_unreserved(text.data[plain])) {
+    while (plain < text.size && is_unreserved(text.chars[plain])) {
         plain++;
     }
     if (plain > 0 && plain == text.size) {
-        wire_append(b, text.data, text.size);
+        wire_append(b, text.chars, text.size);
         return;
     }
     if (!html_is_legible(text, /* lines= */ false)) {
@@ -188,29 +188,29 @@ void html_shell_word(struct wire_buffer *b, struct wire_text text)
     size_t from = 0;
     HTML(b, "'");
     for (size_t at = plain; at < text.size; at++) {
-        if (text.data[at] == '\'' || text.data[at] == '\\') {
-            html_text(b, wire_text_of(text.data + from, at - from));
-            wire_printf(b, "'\\%c'", text.data[at]);
+        if (text.chars[at] == '\'' || text.chars[at] == '\\') {
+            html_text(b, bytes_of(text.chars + from, at - from));
+            wire_printf(b, "'\\%c'", text.chars[at]);
             from = at + 1;
         }
     }
-    html_text(b, wire_text_of(text.data + from, text.size - from));
+    html_text(b, bytes_of(text.chars + from, text.size - from));
     HTML(b, "'");
 }
 
-void html_advice(struct wire_buffer *b, struct wire_text text)
+void html_advice(struct wire_buffer *b, struct bytes text)
 {
     while (text.size > 0) {
-        const char *end = text.data + text.size, *open = memchr(text.data, '`', text.size);
+        const char *end = text.chars + text.size, *open = memchr(text.chars, '`', text.size);
         const char *close = open == NULL ? NULL : memchr(open + 1, '`', (size_t)(end - open - 1));
         if (close == NULL) {
             break;
         }
-        html_text(b, wire_text_of(text.data, (size_t)(open - text.data)));
+        html_text(b, bytes_of(text.chars, (size_t)(open - text.chars)));
         HTML(b, "<kbd>");
-        html_text(b, wire_text_of(open + 1, (size_t)(close - open - 1)));
+        html_text(b, bytes_of(open + 1, (size_t)(close - open - 1)));
         HTML(b, "</kbd>");
-        text = wire_text_of(close + 1, (size_t)(end - close - 1));
+        text = bytes_of(close + 1, (size_t)(end - close - 1));
     }
     html_text(b, text);
 }
@@ -222,23 +222,23 @@ static void put_blanks(struct wire_buffer *b, size_t count)
     }
 }
 
-void html_name_text(struct wire_buffer *b, struct wire_text text)
+void html_name_text(struct wire_buffer *b, struct bytes text)
 {
     size_t from = 0, to = text.size;
-    while (from < to && text.data[from] == ' ') {
+    while (from < to && text.chars[from] == ' ') {
         from++;
     }
-    while (to > from && text.data[to - 1] == ' ') {
+    while (to > from && text.chars[to - 1] == ' ') {
         to--;
     }
     put_blanks(b, from);
     if (to > from) {
-        html_text(b, wire_text_of(text.data + from, to - from));
+        html_text(b, bytes_of(text.chars + from, to - from));
     }
     put_blanks(b, text.size - to);
 }
 
-void html_name(struct wire_buffer *b, struct wire_text text)
+void html_name(struct wire_buffer *b, struct bytes text)
 {
     HTML(b, "<bdi class=\"name\">");
     html_name_text(b, text);

@@ -16,31 +16,31 @@
 
 /* Appends text, for content and for attributes in double quotes.  Invalid UTF-8 becomes U+FFFD.
  * Characters that can't be seen, or that would rearrange the line, become "[U+202E]". */
-void html_text(struct wire_buffer *b, struct wire_text text);
+void html_text(struct wire_buffer *b, struct bytes text);
 
 /* Like html_text(), for a pre element: keeps tabs and line feeds, and shows carriage returns. */
-void html_lines(struct wire_buffer *b, struct wire_text text);
+void html_lines(struct wire_buffer *b, struct bytes text);
 
 /* Whether html_text() would show each character as it is.  With `lines`, tabs and line ends count
  * as such characters. */
-bool html_is_legible(struct wire_text text, bool lines);
+bool html_is_legible(struct bytes text, bool lines);
 
 /* Appends text as a part of a URL's path, or as a value in its query. */
-void html_url_text(struct wire_buffer *b, struct wire_text text);
+void html_url_text(struct wire_buffer *b, struct bytes text);
 
 /* Appends text as one word of a shell command, so that pasting the command can't run anything
  * else. */
-void html_shell_word(struct wire_buffer *b, struct wire_text text);
+void html_shell_word(struct wire_buffer *b, struct bytes text);
 
 /* Like html_text(), for lockd's own messages, which have commands in backticks. */
-void html_advice(struct wire_buffer *b, struct wire_text text);
+void html_advice(struct wire_buffer *b, struct bytes text);
 
 /* Like html_text(), but also shows the blanks at both ends. */
-void html_name_text(struct wire_buffer *b, struct wire_text text);
+void html_name_text(struct wire_buffer *b, struct bytes text);
 
 /* The same as an element.  It breaks or scrolls if it is long, and its direction affects
  * nothing around it. */
-void html_name(struct wire_buffer *b, struct wire_text text);
+void html_name(struct wire_buffer *b, struct bytes text);
 
 /* "12,345" */
 void html_count(struct wire_buffer *b, uint64_t count);

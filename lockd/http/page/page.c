@@ -161,16 +161,16 @@ static void put_verdict(struct wire_buffer *b, const struct page *page,
 
 void page_put_finding(struct wire_buffer *b, const struct health_finding *finding)
 {
-    const struct wire_text text = wire_word(finding->text);
+    const struct bytes text = wire_word(finding->text);
     const size_t end = finding->command != 0 ? finding->command : text.size;
     HTML(b, "<li>");
     if (finding->replica != 0) {
         wire_printf(b, "<strong>Replica %" PRIu64 "</strong> ", finding->replica);
     }
-    html_advice(b, wire_text_of(text.data, end));
+    html_advice(b, bytes_of(text.chars, end));
     if (finding->command != 0) {
         HTML(b, "<code>");
-        html_text(b, wire_text_of(text.data + end, text.size - end));
+        html_text(b, bytes_of(text.chars + end, text.size - end));
         HTML(b, "</code>");
     }
     HTML(b, "</li>\n");

@@ -14,7 +14,7 @@ static void put_used(struct wire_buffer *b, uint64_t used, uint64_t most,
 {
     HTML(b, "<td>");
     print(b, used);
-    if (most != WIRE_ANY) {
+    if (most != LEASE_ANY) {
         HTML(b, " <small>of ");
         print(b, most);
         HTML(b, "</small>");

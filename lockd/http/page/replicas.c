@@ -13,7 +13,7 @@
 enum { HOUR_MS = 60 * 60 * 1000, MANY_CHANGES = 3 };
 
 /* A replica that isn't the master knows only its own role and which replica is the master. */
-static struct wire_text role_of(const struct wire_status *status, const struct wire_member *m)
+static struct bytes role_of(const struct wire_status *status, const struct wire_member *m)
 {
     if (m->id == status->master) {
         return wire_word("master");

@@ -104,7 +104,7 @@ static bool put_indented(struct wire_buffer *b, struct bytes text)
         if (is_key) {
             HTML(b, "<span class=\"key\">");
         }
-        html_lines(b, text_of(bytes_of(text.data + at, end - at)));
+        html_lines(b, bytes_of(text.data + at, end - at));
         if (is_key) {
             HTML(b, "</span>");
         }
@@ -155,7 +155,7 @@ static void put_hex_line(struct wire_buffer *b, struct bytes content, size_t off
         shown[i] = (char)(byte >= ' ' && byte <= '~' ? byte : '.');
     }
     wire_append(b, line, sizeof line);
-    html_text(b, wire_text_of(shown, count));
+    html_text(b, bytes_of(shown, count));
     HTML(b, "\n");
 }
 
@@ -183,7 +183,7 @@ static void put_hex(struct wire_buffer *b, struct bytes content, size_t from, si
 static void put_text(struct wire_buffer *b, struct bytes content)
 {
     begin_block(b, "text");
-    html_lines(b, text_of(content));
+    html_lines(b, content);
     end_block(b);
 }
 
@@ -191,7 +191,7 @@ void content_put_excerpt(struct wire_buffer *b, struct bytes content, size_t siz
 {
     size_t shown = size_max / HEX_LINE;
     if (content_is_text(content)) {
-        shown = wire_clip(text_of(content), size_max);
+        shown = wire_clip(content, size_max);
         put_text(b, bytes_of(content.data, shown));
     } else {
         put_hex(b, content, /* from= */ 0, shown);
@@ -254,7 +254,7 @@ void content_put_section(struct view *v, struct wire_buffer *b, struct bytes con
     } else if (content.size <= LEASE_CONTENT_MAX) {
         put_text(b, content);
     } else { /* Only a znode is this large. */
-        put_text(b, bytes_of(content.data, wire_clip(text_of(content), LEASE_CONTENT_MAX)));
+        put_text(b, bytes_of(content.data, wire_clip(content, LEASE_CONTENT_MAX)));
         HTML(b, "<p class=\"alert\">These are the first 256&#160;KiB. The download has all.</p>\n");
     }
     HTML(b, "</section>\n");

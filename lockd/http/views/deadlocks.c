@@ -211,7 +211,7 @@ static void put_awaited(const struct view *v, struct wire_buffer *b, uint64_t no
     uint8_t path[LEASE_PATH_MAX];
     size_t size = 0;
     if (lease_locked_next(v->source->state, node_key - 1, path, &size) == node_key) {
-        frame_put_node(b, v->frame, "lock/", text_of(bytes_of(path, size)));
+        frame_put_node(b, v->frame, "lock/", bytes_of(path, size));
     } else {
         HTML(b, "a lock that is free now");
     }

@@ -71,7 +71,7 @@ static uint32_t search_below(struct walk *w, size_t size, unsigned depth, uint32
         directories += is_closed_directory(child);
         if (!child->denied) {
             HTML(&v->rows, "<li>");
-            frame_put_node(&v->rows, v->frame, "files/", text_of(bytes_of(w->path, end)));
+            frame_put_node(&v->rows, v->frame, "files/", bytes_of(w->path, end));
             HTML(&v->rows, "</li>\n");
             v->rows_count++;
         }

@@ -113,9 +113,9 @@ static void find_edits(struct diff *d)
 
 /* ------------------------------------------------------------------- output */
 
-static struct wire_text without_line_feed(struct bytes line)
+static struct bytes without_line_feed(struct bytes line)
 {
-    return text_of(bytes_of(line.data, line.size - (line.data[line.size - 1] == '\n')));
+    return bytes_of(line.data, line.size - (line.data[line.size - 1] == '\n'));
 }
 
 static bool is_in_word(char c)
@@ -125,36 +125,36 @@ static bool is_in_word(char c)
 }
 
 /* Marks the words in which `line` differs from the one that it replaces, or is replaced by. */
-static void put_marked(struct wire_buffer *b, struct wire_text line, struct wire_text other)
+static void put_marked(struct wire_buffer *b, struct bytes line, struct bytes other)
 {
     size_t head = 0, tail = 0;
-    while (head < line.size && head < other.size && line.data[head] == other.data[head]) {
+    while (head < line.size && head < other.size && line.chars[head] == other.chars[head]) {
         head++;
     }
-    while (head > 0 && is_in_word(line.data[head - 1])) {
+    while (head > 0 && is_in_word(line.chars[head - 1])) {
         head--;
     }
     while (head + tail < line.size && head + tail < other.size &&
-           line.data[line.size - tail - 1] == other.data[other.size - tail - 1]) {
+           line.chars[line.size - tail - 1] == other.chars[other.size - tail - 1]) {
         tail++;
     }
-    while (tail > 0 && is_in_word(line.data[line.size - tail])) {
+    while (tail > 0 && is_in_word(line.chars[line.size - tail])) {
         tail--;
     }
     if (head + tail == 0) {
         html_lines(b, line);
         return;
     }
-    html_lines(b, wire_text_of(line.data, head));
+    html_lines(b, bytes_of(line.chars, head));
     HTML(b, "<mark>");
-    html_lines(b, wire_text_of(line.data + head, line.size - head - tail));
+    html_lines(b, bytes_of(line.chars + head, line.size - head - tail));
     HTML(b, "</mark>");
-    html_lines(b, wire_text_of(line.data + line.size - tail, tail));
+    html_lines(b, bytes_of(line.chars + line.size - tail, tail));
 }
 
 static void put_line(struct wire_buffer *b, char edit, struct bytes line, struct bytes other)
 {
-    const struct wire_text text = without_line_feed(line);
+    const struct bytes text = without_line_feed(line);
     const char *begin = edit == '-'   ? "<del>- "
                         : edit == '+' ? "<ins>+ "
                                       : "<span class=\"same\">  ";

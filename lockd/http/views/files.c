@@ -17,11 +17,11 @@ static void put_child(const struct view *v, struct wire_buffer *b, const struct 
     const struct lease_stat *stat = &child->stat;
     const bool is_directory = stat->kind == LEASE_DIRECTORY;
     HTML(b, "<tr><th scope=\"row\"><a class=\"name\" href=\"");
-    frame_put_url(b, v->frame, "files/", text_of(v->name));
+    frame_put_url(b, v->frame, "files/", v->name);
     wire_append(b, "/", v->name.size > 0);
-    html_url_text(b, text_of(child->name));
+    html_url_text(b, child->name);
     HTML(b, "\"><bdi>");
-    html_name_text(b, text_of(child->name));
+    html_name_text(b, child->name);
     wire_printf(b, "</bdi>%s</a>%s%s</th><td>", is_directory ? "/" : "",
                 stat->lock_token != 0 ? " <span class=\"tag\">locked</span>" : "",
                 stat->ephemeral ? " <span class=\"tag\">ephemeral</span>" : "");
@@ -42,7 +42,7 @@ static void put_child(const struct view *v, struct wire_buffer *b, const struct 
 
 static bool has_prefix(const struct view *v, struct bytes name)
 {
-    return name.size >= v->typed.size && memcmp(name.data, v->typed.data, v->typed.size) == 0;
+    return name.size >= v->typed.size && memcmp(name.data, v->typed.chars, v->typed.size) == 0;
 }
 
 static void put_children(const struct view *v, struct wire_buffer *b, uint64_t total)
@@ -70,8 +70,8 @@ static void put_children(const struct view *v, struct wire_buffer *b, uint64_t t
         }
         end_table(b);
     }
-    const struct wire_text last =
-        text_of(count > VIEW_ROWS ? children[VIEW_ROWS - 1].name : v->name);
+    const struct bytes last =
+        count > VIEW_ROWS ? children[VIEW_ROWS - 1].name : v->name;
     put_pager(v, b, count > VIEW_ROWS ? &last : NULL);
     if (v->name.size == 0) {
         put_only_this_cell(v, b, "names");
@@ -82,12 +82,12 @@ static void put_children(const struct view *v, struct wire_buffer *b, uint64_t t
 /* Goes to the path that was entered.  With a slash in front, it begins at the root. */
 static void redirect(struct view *v)
 {
-    struct wire_text path = frame_path_of(v->typed);
-    const bool from_here = v->typed.data[0] != '/' && v->name.size > 0;
-    while (path.size > 0 && path.data[0] == '/') {
-        path = wire_text_of(path.data + 1, path.size - 1);
+    struct bytes path = frame_path_of(v->typed);
+    const bool from_here = v->typed.chars[0] != '/' && v->name.size > 0;
+    while (path.size > 0 && path.chars[0] == '/') {
+        path = bytes_of(path.chars + 1, path.size - 1);
     }
-    frame_put_url(&v->direct, v->frame, "files/", from_here ? text_of(v->name) : wire_word(""));
+    frame_put_url(&v->direct, v->frame, "files/", from_here ? v->name : wire_word(""));
     wire_append(&v->direct, "/", from_here);
     html_url_text(&v->direct, path);
     wire_append(&v->direct, "", 1);
@@ -116,7 +116,7 @@ static void put_details(struct wire_buffer *b, const struct lease_stat *stat,
     }
     if (origin->owner.size > 0) {
         begin_fact(b, "Created by");
-        html_name(b, text_of(origin->owner));
+        html_name(b, origin->owner);
         end_fact(b);
     }
     if (origin->ttl_ms > 0) {
@@ -149,7 +149,7 @@ static void put_access_lists(const struct view *v, struct wire_buffer *b)
         if (names[right].size == 0) {
             HTML(b, "anyone");
         } else {
-            frame_put_node(b, v->frame, "files/acl/", text_of(names[right]));
+            frame_put_node(b, v->frame, "files/acl/", names[right]);
         }
         end_fact(b);
     }
@@ -182,9 +182,9 @@ static void put_quota(const struct view *v, struct wire_buffer *b, const struct 
     HTML(b, "<tr><th scope=\"row\">");
     if (quota->principal.size > 0) {
         HTML(b, "principal ");
-        html_name(b, text_of(quota->principal));
+        html_name(b, quota->principal);
     } else {
-        frame_put_node(b, v->frame, "files/", text_of(bytes_of(quota->path, quota->path_size)));
+        frame_put_node(b, v->frame, "files/", bytes_of(quota->path, quota->path_size));
     }
     HTML(b, "</th>");
     put_used(b, quota->used_nodes, quota->nodes, html_count);
@@ -266,7 +266,7 @@ static void print(struct view *v, struct wire_buffer *b)
         v->result.is_download = true;
         return;
     }
-    if (memchr(v->typed.data, '/', v->typed.size) != NULL) {
+    if (memchr(v->typed.chars, '/', v->typed.size) != NULL) {
         redirect(v);
         return;
     }

@@ -43,21 +43,21 @@ static const struct wire_status *status_of(const struct view *v, const struct gr
 static void put_link(const struct view *v, struct wire_buffer *b, const struct group_cell *cell,
                      const char *view, struct bytes path, struct bytes text)
 {
-    const struct wire_text console = answer_of(v, cell->id)->console;
+    const struct bytes console = answer_of(v, cell->id)->console;
     if (!is_own(v, cell) && console.size == 0) {
-        html_name(b, text_of(text));
+        html_name(b, text);
         return;
     }
     HTML(b, "<a href=\"");
     if (is_own(v, cell)) {
-        frame_put_url(b, v->frame, view, text_of(path));
+        frame_put_url(b, v->frame, view, path);
     } else {
         html_text(b, console);
         wire_append(b, view, strlen(view));
-        html_url_text(b, text_of(path));
+        html_url_text(b, path);
     }
     HTML(b, "\">");
-    html_name(b, text_of(text));
+    html_name(b, text);
     HTML(b, "</a>");
 }
 
@@ -72,13 +72,13 @@ static void put_cell_name(const struct view *v, struct wire_buffer *b, uint64_t 
     }
 }
 
-static void put_onward_link(const struct view *v, struct wire_buffer *b, struct wire_text console)
+static void put_onward_link(const struct view *v, struct wire_buffer *b, struct bytes console)
 {
     const bool has_revision = v->url.revision[0] != '\0';
     HTML(b, "<p><a class=\"go\" href=\"");
     html_text(b, console);
     wire_printf(b, "%s", v->type->prefix + 1);
-    html_url_text(b, text_of(v->name));
+    html_url_text(b, v->name);
     if (has_revision || v->url.show[0] != '\0') {
         wire_printf(b, "?%s=", has_revision ? "revision" : "show");
         html_url_text(b, wire_word(has_revision ? v->url.revision : v->url.show));
@@ -139,7 +139,7 @@ static void put_cell(const struct view *v, struct wire_buffer *b, const struct g
                 class, status == NULL ? "no answer" : health_word(health->verdict),
                 is_own(v, cell) ? "this cell, " : "", is_root ? "root cell, " : "", cell->weight);
     for (struct bytes rest = cell->endpoints; rest.size > 0;) {
-        html_text(b, text_of(group_cut(&rest, ',')));
+        html_text(b, group_cut(&rest, ','));
         wire_printf(b, "%s", rest.size > 0 ? ", " : "");
     }
     HTML(b, "</small></th>");
@@ -158,7 +158,7 @@ static void put_findings(const struct view *v, struct wire_buffer *b, const stru
         return;
     }
     HTML(b, "<section class=\"findings\">\n<h2>Cell ");
-    html_name(b, text_of(cell->name));
+    html_name(b, cell->name);
     HTML(b, "</h2>\n<ul>\n");
     if (answer->trouble.size > 0) {
         HTML(b, "<li>");
@@ -215,7 +215,7 @@ static void put_move(struct view *v, struct bytes name, uint32_t count, uint64_t
     struct wire_buffer *b = &v->rows;
     HTML(b, "<tr><th scope=\"row\">");
     if (name.size > 0 && view_may_read(v, bytes_of("", 0))) {
-        frame_put_node(b, v->frame, "files/", text_of(name));
+        frame_put_node(b, v->frame, "files/", name);
     } else {
         wire_printf(b, "<small>%" PRIu32 " name%s</small>", count, count == 1 ? "" : "s");
     }
@@ -303,7 +303,7 @@ static struct bytes next_name(const struct view *v, struct bytes rests[GROUP_CEL
         *ret_cell = v->source->cells[owner].id;
     }
     const bool matches = first.size >= v->typed.size && first.size > 0 &&
-                         memcmp(first.data, v->typed.data, v->typed.size) == 0;
+                         memcmp(first.data, v->typed.chars, v->typed.size) == 0;
     return matches ? first : bytes_of(NULL, 0);
 }
 
@@ -346,7 +346,7 @@ static void put_placement(const struct view *v, struct wire_buffer *b, const str
         last = name;
     }
     end_table(b);
-    const struct wire_text after = text_of(last);
+    const struct bytes after = last;
     put_pager(v, b, name.size > 0 ? &after : NULL);
     if (answered < map->cells_count) {
         HTML(b,
@@ -374,7 +374,7 @@ static void print(struct view *v, struct wire_buffer *b)
         return;
     }
     HTML(b, "<h1>Group ");
-    html_name(b, text_of(map->name));
+    html_name(b, map->name);
     wire_printf(b, " <small>map %" PRIu64 "</small></h1>\n", map->epoch);
     put_cells(v, b, map);
     put_moves(v, b);

@@ -108,27 +108,27 @@ static void put_event(struct view *v, struct wire_buffer *b, const struct lease_
     wire_printf(b, "<li><p><span><b>%s</b> ", verb_of(event));
     if (event->path.size > v->name.size) {
         frame_put_node(b, v->frame, is_about_lock(event->change) ? "lock/" : "history/",
-                       text_of(event->path));
+                       event->path);
     }
     if (is_about_lock(event->change)) {
         HTML(b, " by ");
         put_past_session(v, b, event->session);
-        frame_put_principal(b, text_of(event->principal));
+        frame_put_principal(b, event->principal);
     } else if (event->principal.size > 0 && !event->failed && event->change != LEASE_RELOCATED) {
         HTML(b, " by ");
-        html_name(b, text_of(event->principal));
+        html_name(b, event->principal);
     }
     if (event->change == LEASE_GRANTED) {
         wire_printf(b, " <small>token %" PRIu64 "</small>", event->token);
     } else if (event->change == LEASE_ACL_CHANGED) {
         HTML(b, " <small>read list ");
-        html_name(b, event->acl_read.size > 0 ? text_of(event->acl_read) : wire_word("anyone"));
+        html_name(b, event->acl_read.size > 0 ? event->acl_read : wire_word("anyone"));
         HTML(b, "</small>");
     }
     HTML(b, "</span> <small>");
     html_date(b, event->wall_ms);
     HTML(b, " UTC, <a href=\"");
-    frame_put_url(b, v->frame, "history/", text_of(event->path));
+    frame_put_url(b, v->frame, "history/", event->path);
     wire_printf(b, "?revision=%" PRIu64 "\">revision %" PRIu64 "</a></small></p>\n",
                 event->revision, event->revision);
     if (event->change == LEASE_WRITTEN ||
@@ -226,7 +226,7 @@ static void put_older(const struct view *v, struct wire_buffer *b)
     char cursor[3 * sizeof "18446744073709551615"];
     snprintf(cursor, sizeof cursor, "%" PRIu64 ".%" PRIu64 ".%" PRIu64, h->cursor.revision,
              h->cursor.part, h->cursor.offset);
-    const struct wire_text after = wire_word(cursor);
+    const struct bytes after = wire_word(cursor);
     put_pager(v, b, v->more ? &after : NULL);
 }
 

@@ -51,7 +51,7 @@ struct view {
     struct view_url url;               /* No argument is NULL. */
     struct bytes name;                 /* What follows the prefix. */
     char search[VIEW_SEARCH_MAX + 1];  /* `url.q` in lower case, and without blanks around it. */
-    struct wire_text typed;            /* The same in its own case. */
+    struct bytes typed;            /* The same in its own case. */
     const struct view_source *source;  /* During a call. */
     const struct frame *frame;         /* During a call. */
     bool begun;
@@ -67,11 +67,6 @@ struct view {
     bool is_cut;       /* ...and before the page was full. */
     void *own;         /* Of the type; zeroed at first. */
 };
-
-static inline struct wire_text text_of(struct bytes bytes)
-{
-    return wire_text_of((const char *)bytes.data, bytes.size);
-}
 
 /* ------------------------------------------------------------------- view.c */
 
@@ -117,7 +112,7 @@ void end_table(struct wire_buffer *b);
 void put_rows(const struct view *v, struct wire_buffer *b);
 
 /* Links to the first page, and to the one that begins `after`; NULL: this one is the last. */
-void put_pager(const struct view *v, struct wire_buffer *b, const struct wire_text *after);
+void put_pager(const struct view *v, struct wire_buffer *b, const struct bytes *after);
 void put_number_pager(const struct view *v, struct wire_buffer *b, uint64_t after);
 
 /* Begin and end an entry of a list of facts. */

@@ -30,7 +30,7 @@ static void put_claim(const struct view *v, struct wire_buffer *b, const struct 
     if (lease_session_get(v->source->state, claim->session, &session) && session.ending) {
         HTML(b, " <span class=\"tag weak\">ended by an operator</span>");
     }
-    frame_put_principal(b, text_of(claim->principal));
+    frame_put_principal(b, claim->principal);
     if (claim->held) {
         wire_printf(b, "</th><td><b>holds it</b> <small>token %" PRIu64 "</small>", claim->token);
     } else if (claim->delayed) {
@@ -169,7 +169,7 @@ static void put_turn(const struct view *v, struct wire_buffer *b, const struct t
     const bool got_it = turn->state != TURN_WAITS && turn->state != TURN_GAVE_UP;
     HTML(b, "<tr><th scope=\"row\">");
     put_past_session(v, b, turn->session);
-    frame_put_principal(b, text_of(bytes_of(turn->principal, turn->principal_size)));
+    frame_put_principal(b, bytes_of(turn->principal, turn->principal_size));
     HTML(b, "</th><td>");
     put_span(b, turn->state == TURN_GAVE_UP ? 0 : turn->asked_ms,
              got_it ? turn->granted_ms : now_ms);
@@ -247,7 +247,7 @@ static void put_timeline(struct view *v, struct wire_buffer *b)
     }
     end_table(b);
     wire_printf(b, "<p class=\"more\">%s<a href=\"", shortened ? "Some turns are left out. " : "");
-    frame_put_url(b, v->frame, "history/", text_of(v->name));
+    frame_put_url(b, v->frame, "history/", v->name);
     HTML(b, "?show=locks\">All events of this lock</a></p>\n</section>\n");
 }
 

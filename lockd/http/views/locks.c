@@ -29,9 +29,9 @@ void locks_put_claimant(const struct view *v, struct wire_buffer *b,
                         const struct lease_claim *claim)
 {
     if (claim->delayed) { /* Its session has ended, and has no page. */
-        html_name(b, claim->label.size > 0 ? text_of(claim->label) : wire_word("a session"));
+        html_name(b, claim->label.size > 0 ? claim->label : wire_word("a session"));
     } else {
-        frame_put_session(b, v->frame, claim->session, text_of(claim->label));
+        frame_put_session(b, v->frame, claim->session, claim->label);
     }
 }
 
@@ -80,16 +80,16 @@ static void put_lock(const struct view *v, struct wire_buffer *b,
 {
     const struct lease_lock *lock = &node->lock;
     HTML(b, "<tr><th scope=\"row\">");
-    frame_put_node(b, v->frame, "lock/", text_of(bytes_of(lock->path, lock->path_size)));
+    frame_put_node(b, v->frame, "lock/", bytes_of(lock->path, lock->path_size));
     if (node->places > 0) {
         wire_printf(b, " <span class=\"tag\">%" PRIu32 " of %" PRIu32 " places</span>", lock->held,
                     node->places);
     } else if (lock->has_holder && lock->holder.mode == LEASE_SHARED) {
         HTML(b, " <span class=\"tag\">shared</span>");
     } else if (has_leader) {
-        const size_t size = wire_clip(text_of(node->content), VALUE_SHOWN);
+        const size_t size = wire_clip(node->content, VALUE_SHOWN);
         HTML(b, " <span class=\"tag\">election</span> <small>");
-        html_name(b, text_of(bytes_of(node->content.data, size)));
+        html_name(b, bytes_of(node->content.data, size));
         wire_printf(b, "%s</small>", size < node->content.size ? "\xe2\x80\xa6" : "");
     }
     HTML(b, "</th><td>");

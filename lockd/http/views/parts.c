@@ -15,16 +15,16 @@ static void put_breadcrumbs(const struct view *v, struct wire_buffer *b)
 {
     const struct wire_status *own = v->source->own;
     struct bytes rest = v->name;
-    struct wire_text part = own->group.size > 0 ? own->group : own->cell;
+    struct bytes part = own->group.size > 0 ? own->group : own->cell;
     size_t through = 0;
     HTML(b, "<h1>");
     while (rest.size > 0) {
-        frame_begin_link(b, v->frame, "files/", wire_text_of((const char *)v->name.data, through));
+        frame_begin_link(b, v->frame, "files/", bytes_of((const char *)v->name.data, through));
         HTML(b, "<bdi>");
         html_name_text(b, part);
         HTML(b, "</bdi></a><span>/</span>");
-        part = text_of(group_cut(&rest, '/'));
-        through = (size_t)(part.data - (const char *)v->name.data) + part.size;
+        part = group_cut(&rest, '/');
+        through = (size_t)(part.chars - (const char *)v->name.data) + part.size;
     }
     HTML(b, "<bdi>");
     html_name_text(b, part);
@@ -41,7 +41,7 @@ void put_node_heading(const struct view *v, struct wire_buffer *b)
     HTML(b, "<div class=\"tabs\">");
     for (size_t i = 0; i < sizeof tabs / sizeof tabs[0]; i++) {
         wire_printf(b, "<a %shref=\"", tabs[i].type == v->type ? "aria-current=\"page\" " : "");
-        frame_put_url(b, v->frame, tabs[i].type->prefix + 1, text_of(v->name));
+        frame_put_url(b, v->frame, tabs[i].type->prefix + 1, v->name);
         wire_printf(b, "\">%s</a>", tabs[i].title);
     }
     HTML(b, "</div>\n");
@@ -49,14 +49,14 @@ void put_node_heading(const struct view *v, struct wire_buffer *b)
 
 /* Appends the URL of this page with these arguments, of which any may be empty. */
 static void put_own_url(const struct view *v, struct wire_buffer *b, const char *show,
-                        struct wire_text after)
+                        struct bytes after)
 {
     const struct {
         const char *name;
-        struct wire_text value;
+        struct bytes value;
     } arguments[] = {{"show", wire_word(show)}, {"q", v->typed}, {"after", after}};
     const char *separator = "?";
-    frame_put_url(b, v->frame, v->type->prefix + 1, text_of(v->name));
+    frame_put_url(b, v->frame, v->type->prefix + 1, v->name);
     for (size_t i = 0; i < sizeof arguments / sizeof arguments[0]; i++) {
         if (arguments[i].value.size > 0) {
             wire_printf(b, "%s%s=", separator, arguments[i].name);
@@ -90,7 +90,7 @@ void put_search_form(const struct view *v, struct wire_buffer *b, const char *la
     HTML(b, "\" /><button>Search</button></form>\n");
 }
 
-void put_pager(const struct view *v, struct wire_buffer *b, const struct wire_text *after)
+void put_pager(const struct view *v, struct wire_buffer *b, const struct bytes *after)
 {
     if (after == NULL && v->url.after[0] == '\0') {
         return;
@@ -111,7 +111,7 @@ void put_number_pager(const struct view *v, struct wire_buffer *b, uint64_t afte
 {
     char number[sizeof "18446744073709551615"];
     snprintf(number, sizeof number, "%" PRIu64, after);
-    const struct wire_text text = wire_word(number);
+    const struct bytes text = wire_word(number);
     put_pager(v, b, v->more ? &text : NULL);
 }
 
@@ -182,7 +182,7 @@ void put_past_session(const struct view *v, struct wire_buffer *b, uint64_t sess
 {
     struct lease_session found;
     if (sessions_find(v, session, &found)) {
-        frame_put_session(b, v->frame, session, text_of(found.label));
+        frame_put_session(b, v->frame, session, found.label);
     } else {
         wire_printf(b, "session %016" PRIx64, session);
     }
@@ -215,7 +215,7 @@ void put_node_command(struct wire_buffer *b, const char *purpose, const char *be
     } else {
         /* lockctl must not take the name for an option. */
         wire_printf(b, " %s", path.data[0] == '-' ? "/ls/local/" : "");
-        html_shell_word(b, text_of(path));
+        html_shell_word(b, path);
     }
     wire_printf(b, "%s</code></dd>\n", after);
 }

@@ -41,14 +41,14 @@ static void put_lease(struct wire_buffer *b, const struct lease_session *session
 {
     /* Clients renew a lease when a third of it has passed. */
     const bool overdue = left_ms < session->lease_ms / 2;
-    if (left_ms == WIRE_ANY) {
+    if (left_ms == LEASE_ANY) {
         HTML(b, "not known");
     } else {
         wire_printf(b, "%s", overdue ? "<strong>" : "");
         html_duration(b, left_ms);
         wire_printf(b, "%s", overdue ? "</strong>" : "");
     }
-    wire_printf(b, " <small>%s ", left_ms == WIRE_ANY ? "the lease is" : "of");
+    wire_printf(b, " <small>%s ", left_ms == LEASE_ANY ? "the lease is" : "of");
     html_duration(b, session->lease_ms);
     wire_printf(b, "%s</small>", session->ending ? ", ended by an operator"
                                  : overdue       ? ", renewal overdue"
@@ -83,7 +83,7 @@ static void put_name(void *context, struct bytes path, const struct lease_claim 
 {
     struct names *names = context;
     if (claim->held == names->held && names->shown < NAMES_IN_LIST && may_name(names->v, path)) {
-        frame_put_node(names->b, names->v->frame, "lock/", text_of(path));
+        frame_put_node(names->b, names->v->frame, "lock/", path);
         HTML(names->b, "<br />");
         names->shown++;
     }
@@ -151,8 +151,8 @@ static void put_list(const struct view *v, struct wire_buffer *b)
         struct lease_session session;
         if (sessions_find(v, all->ids[i], &session)) {
             HTML(b, "<tr><th scope=\"row\">");
-            frame_put_session(b, v->frame, session.id, text_of(session.label));
-            frame_put_principal(b, text_of(session.principal));
+            frame_put_session(b, v->frame, session.id, session.label);
+            frame_put_principal(b, session.principal);
             HTML(b, "</th><td>");
             put_lease(b, &session, v->source->left_ms[i]);
             HTML(b, "</td>");
@@ -169,7 +169,7 @@ static void print_list(struct view *v, struct wire_buffer *b)
     const struct sessions *all = v->own;
     char id[HEX_U64_DIGITS];
     hex_encode_u64(all->cursor, id);
-    const struct wire_text after = wire_text_of(id, sizeof id);
+    const struct bytes after = bytes_of(id, sizeof id);
     HTML(b, "<h1>Sessions</h1>\n<section>\n");
     put_search_form(v, b, "Label, principal or id");
     if (v->needs.sessions_count > 0) {
@@ -211,7 +211,7 @@ static void put_claim(void *context, struct bytes path, const struct lease_claim
         begin_table(b, "locks", claim->held ? "Lock|For|Waiting for it|" : "Lock|For|Held by|");
     }
     HTML(b, "<tr><th scope=\"row\">");
-    frame_put_node(b, v->frame, "lock/", text_of(path));
+    frame_put_node(b, v->frame, "lock/", path);
     wire_printf(b, "%s</th><td>",
                 claim->mode == LEASE_SHARED ? " <span class=\"tag\">shared</span>" : "");
     put_age(v, b, claim->since_wall_ms);
@@ -243,7 +243,7 @@ static void put_claims(const struct view *v, struct wire_buffer *b,
         put_rest(b, names.shown, count);
         if (held) {
             HTML(b, " <a href=\"");
-            frame_put_url(b, v->frame, "locks?q=", text_of(v->name));
+            frame_put_url(b, v->frame, "locks?q=", v->name);
             HTML(b, "\">Search for its locks</a>");
         }
         HTML(b, "</p>\n");
@@ -256,7 +256,7 @@ static void put_open_node(void *context, struct bytes path)
     struct names *names = context;
     if (view_may_read(names->v, path)) {
         HTML(names->b, "<li>");
-        frame_put_node(names->b, names->v->frame, "files/", text_of(path));
+        frame_put_node(names->b, names->v->frame, "files/", path);
         HTML(names->b, "</li>\n");
         names->shown++;
     }
@@ -296,13 +296,13 @@ static void print_one(struct view *v, struct wire_buffer *b)
         return;
     }
     HTML(b, "<h1>");
-    html_name(b, session.label.size > 0 ? text_of(session.label) : wire_word("Session"));
+    html_name(b, session.label.size > 0 ? session.label : wire_word("Session"));
     HTML(b, "</h1>\n<section>\n<dl class=\"counts\">\n");
     begin_fact(b, "Id");
     wire_printf(b, "<code>%016" PRIx64 "</code>", session.id);
     end_fact(b);
     begin_fact(b, "Principal");
-    html_name(b, text_of(session.principal));
+    html_name(b, session.principal);
     end_fact(b);
     begin_fact(b, "Lease left");
     put_lease(b, &session, v->source->left_ms[0]);

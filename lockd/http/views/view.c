@@ -102,9 +102,9 @@ static void read_search(struct view *v)
                     "No name or label is that long. Search for at most 1,100 bytes.");
         size = 0;
     }
-    v->typed = wire_text_of(text, size);
-    const struct wire_text path = frame_path_of(v->typed);
-    fold_case(bytes_of(path.data, path.size), v->search);
+    v->typed = bytes_of(text, size);
+    const struct bytes path = frame_path_of(v->typed);
+    fold_case(path, v->search);
 }
 
 struct bytes view_list_after(const struct view *v, uint8_t room[LEASE_COMPONENT_MAX])
@@ -114,7 +114,7 @@ struct bytes view_list_after(const struct view *v, uint8_t room[LEASE_COMPONENT_
         return bytes_of(v->url.after, strnlen(v->url.after, LEASE_COMPONENT_MAX));
     }
     /* No name has the byte 0xff, so none sorts between this text and the one searched for. */
-    memcpy(room, v->typed.data, size);
+    memcpy(room, v->typed.chars, size);
     room[size - 1]--;
     if (size < LEASE_COMPONENT_MAX) {
         room[size] = 0xff;
@@ -297,7 +297,7 @@ static void put_title(const struct view *v, struct wire_buffer *b)
 {
     HTML(b, "<title>");
     if (v->name.size > 0 && v->name.size <= LEASE_PATH_MAX) {
-        html_text(b, text_of(v->name));
+        html_text(b, v->name);
         HTML(b, " \xe2\x80\x93 ");
     }
     wire_printf(b, "%s \xe2\x80\x93 ", v->type->title);

@@ -39,8 +39,8 @@ struct view_cell {
     uint64_t id;
     const struct wire_status *status;  /* Its master's; NULL: no master has answered. */
     const struct group_report *report; /* With a page of its names; NULL: not known. */
-    struct wire_text trouble;          /* Why one of them is missing; may be empty. */
-    struct wire_text console;          /* A URL that the visitor can open; empty: none. */
+    struct bytes trouble;          /* Why one of them is missing; may be empty. */
+    struct bytes console;          /* A URL that the visitor can open; empty: none. */
 };
 
 /* What a view is made from, for the duration of one call. */
@@ -56,7 +56,7 @@ struct view_source {
     /* The answers to view_needs().  The first two are the master's if it has answered. */
     const struct wire_status *status;
     const struct wire_overview *overview;
-    const uint64_t *left_ms; /* For each of `sessions`; WIRE_ANY: not known. */
+    const uint64_t *left_ms; /* For each of `sessions`; LEASE_ANY: not known. */
     const struct view_cell *cells;
     uint32_t cells_count;
 };

@@ -74,12 +74,12 @@ static void put_child(const struct view *v, struct wire_buffer *b, struct bytes 
     HTML(b, "<tr><th scope=\"row\">");
     if (query.path.size <= LINKED_PATH_MAX) {
         HTML(b, "<a class=\"name\" dir=\"auto\" href=\"");
-        frame_put_url(b, v->frame, "znodes", text_of(query.path));
+        frame_put_url(b, v->frame, "znodes", query.path);
         HTML(b, "\">");
-        html_name_text(b, text_of(name));
+        html_name_text(b, name);
         HTML(b, "</a>");
     } else {
-        html_name(b, text_of(name));
+        html_name(b, name);
         HTML(b, " <small>The path is too long for a link.</small>");
     }
     if (child.kind != ZNODE_PERSISTENT) {
@@ -108,7 +108,7 @@ static void put_next_page(const struct view *v, struct wire_buffer *b, struct by
         HTML(b, "<p class=\"more\">The next page skips names that begin with the same 1,024 bytes "
                 "as the last one. <code>lockctl znode ls</code> lists all.</p>\n");
     }
-    const struct wire_text after = wire_text_of(cursor, size + (last.size > size));
+    const struct bytes after = bytes_of(cursor, size + (last.size > size));
     put_pager(v, b, &after);
 }
 
@@ -121,7 +121,7 @@ static void put_children(const struct view *v, struct wire_buffer *b, struct rea
     for (uint32_t count = 0; read_left(&page) > 0; count++) {
         const struct bytes name = read_bytes(&page);
         const bool matches =
-            name.size >= v->typed.size && memcmp(name.data, v->typed.data, v->typed.size) == 0;
+            name.size >= v->typed.size && memcmp(name.data, v->typed.chars, v->typed.size) == 0;
         if (!matches || count == VIEW_ROWS) {
             more = matches;
             break;
@@ -151,7 +151,7 @@ static struct bytes list_after(const struct view *v, uint8_t room[VIEW_SEARCH_MA
     if (v->url.after[0] != '\0' || v->typed.size == 0) {
         return bytes_of(v->url.after, strlen(v->url.after));
     }
-    memcpy(room, v->typed.data, v->typed.size);
+    memcpy(room, v->typed.chars, v->typed.size);
     room[v->typed.size - 1]--;
     room[v->typed.size] = 0xff;
     return bytes_of(room, v->typed.size + 1);
@@ -165,13 +165,13 @@ static void put_heading(const struct view *v, struct wire_buffer *b)
     size_t through = 0;
     HTML(b, "<h1>");
     while (rest.size > 0) {
-        frame_begin_link(b, v->frame, "znodes/", text_of(bytes_of(v->name.data, through)));
-        html_name(b, text_of(part));
+        frame_begin_link(b, v->frame, "znodes/", bytes_of(v->name.data, through));
+        html_name(b, part);
         HTML(b, "</a><span>/</span>");
         part = group_cut(&rest, '/');
         through = (size_t)(part.data - v->name.data) + part.size;
     }
-    html_name(b, text_of(part));
+    html_name(b, part);
     HTML(b, "</h1>\n");
     if (znode_counts(v->source->state).is_importing) {
         HTML(b, "<p class=\"alert\">An import is unfinished, so znodes may be missing.</p>\n");
@@ -252,9 +252,9 @@ static void put_acl(struct wire_buffer *b, struct bytes acl)
         const struct zk_id subject = zk_read_id(&r);
         const char *separator = "";
         HTML(b, "<tr><th scope=\"row\">");
-        html_name(b, text_of(subject.id));
+        html_name(b, subject.id);
         HTML(b, "</th><td>");
-        html_text(b, text_of(subject.scheme));
+        html_text(b, subject.scheme);
         wire_printf(b, "</td><td>%s", granted == 0 ? "none" : "");
         for (unsigned bit = 0; granted >> bit != 0; bit++) {
             if ((granted >> bit & 1) != 0) {

@@ -87,7 +87,7 @@ static bool parse(const struct wire_buffer *line, struct wire_memory *memory, en
                   struct view_cell *cell, struct wire_reply *ret_reply)
 {
     char detail[WIRE_DETAIL_MAX];
-    if (line->size == 0 || !wire_parse_reply(memory, method, wire_text_of(line->data, line->size),
+    if (line->size == 0 || !wire_parse_reply(memory, method, bytes_of(line->data, line->size),
                                              ret_reply, detail)) {
         return false;
     }
@@ -138,7 +138,7 @@ void cells_read(const struct visit *visit, const struct view_needs *needs,
         if (cell->id != own_id(l)) {
             read_status(visit, &answers->status, &reading->memory[i][0], cell);
             if (parse(&answers->names, &reading->memory[i][1], OP_GROUP_QUERY, cell, &reply)) {
-                read_report(bytes_of(reply.content.data, reply.content.size), &reading->reports[i],
+                read_report(reply.content, &reading->reports[i],
                             cell);
             }
         } else if (needs->names && (reading->own_names = malloc(GROUP_MESSAGE_MAX)) != NULL) {

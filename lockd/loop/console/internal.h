@@ -97,7 +97,7 @@ struct view_needs pages_needs(const struct visit *visit);
 void pages_print(struct visit *visit);
 
 /* Whether the visitor can open a URL that a replica has reported for itself. */
-bool pages_can_open(const struct visit *visit, struct wire_text url);
+bool pages_can_open(const struct visit *visit, struct bytes url);
 
 /* --------------------------------------------------------------- briefing.c */
 

@@ -59,9 +59,9 @@ void loop_announce_http(struct loop *l)
 }
 
 /* A page on loopback is of no use for a browser elsewhere. */
-bool pages_can_open(const struct visit *visit, struct wire_text url)
+bool pages_can_open(const struct visit *visit, struct bytes url)
 {
-    struct bytes rest = bytes_of(url.data, url.size);
+    struct bytes rest = url;
     const struct bytes scheme = group_cut(&rest, '/');
     char text[ADDRESS_MAX];
     struct address address;

@@ -215,9 +215,9 @@ void visitor_audit(const struct visit *visit, const struct view_result *result)
     }
     const struct wire_request request = {.method = result->method,
                                          .name = wire_word(name),
-                                         .content = {.data = (const char *)query, .size = w.size},
-                                         .if_generation = WIRE_ANY,
-                                         .if_instance = WIRE_ANY};
+                                         .content = bytes_of(query, w.size),
+                                         .if_generation = LEASE_ANY,
+                                         .if_instance = LEASE_ANY};
     const struct wire_reply reply = {
         .method = result->method, .error = result->status < 400 ? WIRE_OK : WIRE_DENIED};
     if (result->status < 400 || result->status == 401 || result->status == 403) {

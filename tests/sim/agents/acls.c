@@ -70,13 +70,13 @@ static void write_acl(struct world *w, uint32_t agent, uint32_t seat)
         .method = creates   ? OP_NODE_CREATE
                   : deletes ? OP_NODE_DELETE
                             : OP_NODE_PUT,
-        .name = {.data = creates ? "/ls/local/acl" : name,
+        .name = {.chars = creates ? "/ls/local/acl" : name,
                  .size = creates ? strlen("/ls/local/acl") : strlen(name)},
-        .kind = creates ? WIRE_DIRECTORY : 0,
+        .kind = creates ? LEASE_DIRECTORY : 0,
         .has_content = !creates && !deletes,
-        .content = {.data = content, .size = creates || deletes ? 0 : (size_t)size},
-        .if_generation = WIRE_ANY,
-        .if_instance = WIRE_ANY,
+        .content = {.chars = content, .size = creates || deletes ? 0 : (size_t)size},
+        .if_generation = LEASE_ANY,
+        .if_instance = LEASE_ANY,
     };
     agent_call_within(w, 4000);
     agent_call_begun(w, engine_call(a->engine, agent_now_ms(w, a), a->seats[seat].session,
@@ -98,8 +98,8 @@ static void take_election(const struct world *w, struct wire_request *request,
     const char *list = number % 4 == 0 ? "" : lists[number / 4 % LISTS];
     agent_name(agent_names[NAME_ELECTIONS + number / 2 % AGENT_OBSERVERS], name);
     request->name.size = strlen(name);
-    request->acl[LEASE_READ] = request->acl[LEASE_WRITE] = (struct wire_text){.data = NULL};
-    request->acl[LEASE_CHANGE] = (struct wire_text){.data = list, .size = strlen(list)};
+    request->acl[LEASE_READ] = request->acl[LEASE_WRITE] = (struct bytes){.chars = NULL};
+    request->acl[LEASE_CHANGE] = (struct bytes){.chars = list, .size = strlen(list)};
 }
 
 /* Changes which ACLs a node names. */
@@ -113,9 +113,9 @@ static void set_acls(struct world *w, uint32_t agent, uint32_t seat)
     agent_name(nodes[rng_below(rng, sizeof nodes / sizeof *nodes)], name);
     struct wire_request request = {
         .method = OP_NODE_SET_ACL,
-        .name = {.data = name, .size = strlen(name)},
-        .if_generation = chance_percent(rng, 90) ? WIRE_ANY : rng_below(rng, 3),
-        .if_instance = WIRE_ANY,
+        .name = {.chars = name, .size = strlen(name)},
+        .if_generation = chance_percent(rng, 90) ? LEASE_ANY : rng_below(rng, 3),
+        .if_instance = LEASE_ANY,
     };
     for (uint32_t right = 0; right < LEASE_RIGHTS; right++) {
         const uint64_t which = rng_below(rng, 10);
@@ -125,12 +125,12 @@ static void set_acls(struct world *w, uint32_t agent, uint32_t seat)
                                        : NULL;
         const bool open = right == LEASE_CHANGE && chance_percent(rng, 70);
         request.acl[right] = open || list == NULL
-                                 ? (struct wire_text){.data = NULL}
-                                 : (struct wire_text){.data = list, .size = strlen(list)};
+                                 ? (struct bytes){.chars = NULL}
+                                 : (struct bytes){.chars = list, .size = strlen(list)};
     }
     request.acl[LEASE_READ] =
         request.acl[LEASE_READ].data == NULL && request.acl[LEASE_WRITE].data == NULL
-            ? (struct wire_text){.data = ""}
+            ? (struct bytes){.chars = ""}
             : request.acl[LEASE_READ];
     take_election(w, &request, name);
     /* "b" is changed in sessions only; see use_names() in seats.c. */
@@ -198,13 +198,13 @@ void audit_read(struct world *w, const struct replica *r, const char *principal,
         check_locks(w, r, principal, reply);
     }
     sometimes_if(reply->outcome == SERVICE_REFUSED && reply->rc == LEASE_DENIED, right_denied);
-    if (reply->level == SERVICE_SEQUENTIAL && reply->revision < min_revision) {
+    if (reply->level == WIRE_SEQUENTIAL && reply->revision < min_revision) {
         world_fail(w, "session-order",
                    "replica %u answers a sequential read from revision %" PRIu64
                    " after the client had seen %" PRIu64,
                    r->index + 1, reply->revision, min_revision);
     }
-    if (reply->level == SERVICE_SEQUENTIAL || reply->level == SERVICE_STALE) {
+    if (reply->level == WIRE_SEQUENTIAL || reply->level == WIRE_STALE) {
         sometimes_if(!r->status.serving, read_of_follower);
         check_age(w, r, reply);
     }

@@ -130,7 +130,7 @@ struct call {
     /* Locks: the token acquired or held; CHECK: token and mode of the sequencer, and the
      * answer. */
     uint64_t token;
-    enum wire_mode mode;
+    enum lease_mode mode;
     bool valid;
 
     /* Reads. */
@@ -172,7 +172,7 @@ struct agent {
     uint64_t seen_revision;  /* The same of any answer to a read, except stale ones. */
     struct {
         uint32_t name;
-        enum wire_mode mode;
+        enum lease_mode mode;
         uint64_t token; /* 0: none. */
     } sequencer;        /* Of the lock granted last. */
 };

@@ -73,7 +73,7 @@ static bool carry_out_request(struct world *w, uint32_t agent, uint32_t connecti
     }
     if (c->connected && request->output.size > 0) {
         const size_t size = link_room(w, c->link, request->output.size);
-        link_send(w, c->link, request->output.data, size);
+        link_send(w, c->link, request->output.chars, size);
         engine_sent(e, agent_now_ms(w, a), c->engine_link, size);
         return true;
     }

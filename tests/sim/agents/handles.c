@@ -82,9 +82,9 @@ static void call_handle(struct world *w, uint32_t agent, uint32_t seat, uint32_t
         .method = calls[which].method,
         .cache = may_cache && chance_percent(rng, 60),
         .has_content = writes,
-        .content = {.data = content, .size = writes ? (size_t)size : 0},
-        .if_generation = WIRE_ANY,
-        .if_instance = WIRE_ANY,
+        .content = {.chars = content, .size = writes ? (size_t)size : 0},
+        .if_generation = LEASE_ANY,
+        .if_instance = LEASE_ANY,
     };
     agent_call_begun(w, engine_handle_call(seat_handle->handle, agent_now_ms(w, a), &request,
                                            (int)rng_between(rng, 200, 6000), agent_call_done,

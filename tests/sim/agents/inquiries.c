@@ -15,11 +15,11 @@ void inquiry_use(struct world *w, uint32_t agent)
     const int timeout_ms = (int)rng_between(rng, 200, 4000);
     char name[AGENT_NAME_MAX];
     struct wire_request request = {
-        .method = OP_CELL_STATUS, .if_generation = WIRE_ANY, .if_instance = WIRE_ANY};
+        .method = OP_CELL_STATUS, .if_generation = LEASE_ANY, .if_instance = LEASE_ANY};
     if (chance_percent(rng, 75)) {
         agent_name(agent_names[rng_between(rng, NAME_ELECTIONS, NAME_HANDLES - 1)], name);
         request.method = OP_NODE_GET;
-        request.name = (struct wire_text){.data = name, .size = strlen(name)};
+        request.name = (struct bytes){.chars = name, .size = strlen(name)};
         request.leader = true;
     }
     void *context = agent_call_begin(w, agent, 0, 0, CALL_INQUIRY);

@@ -110,17 +110,17 @@ static void misuse_file(struct world *w, struct engine *e, struct lockd_session 
 {
     struct wire_request request = {
         .method = OP_NODE_GET,
-        .name = {.data = "/ls/local/p", .size = strlen("/ls/local/p")},
-        .if_generation = WIRE_ANY,
-        .if_instance = WIRE_ANY,
+        .name = {.chars = "/ls/local/p", .size = strlen("/ls/local/p")},
+        .if_generation = LEASE_ANY,
+        .if_instance = LEASE_ANY,
     };
     expect_rc(w, engine_call(e, now_ms, s, &request, 100, must_not_run, NULL), LOCKD_E_INVALID,
               "read in a session");
     request.method = OP_NODE_PUT;
-    request.content = (struct wire_text){.data = "x", .size = TOO_LARGE};
+    request.content = (struct bytes){.chars = "x", .size = TOO_LARGE};
     expect_rc(w, engine_call(e, now_ms, NULL, &request, 100, must_not_run, NULL),
               LOCKD_E_TOO_LARGE, "put too large a content");
-    request.name = (struct wire_text){.data = "\xc3", .size = 1};
+    request.name = (struct bytes){.chars = "\xc3", .size = 1};
     expect_rc(w, engine_call(e, now_ms, NULL, &request, 100, must_not_run, NULL),
               LOCKD_E_BAD_NAME, "put to a name that is not UTF-8");
 }
@@ -145,9 +145,9 @@ void misuse_ended(struct world *w, const struct agent *a, struct lockd_session *
     struct lockd_handle *handle = NULL;
     const struct wire_request request = {
         .method = OP_NODE_PUT,
-        .name = {.data = "/ls/local/p", .size = strlen("/ls/local/p")},
-        .if_generation = WIRE_ANY,
-        .if_instance = WIRE_ANY,
+        .name = {.chars = "/ls/local/p", .size = strlen("/ls/local/p")},
+        .if_generation = LEASE_ANY,
+        .if_instance = LEASE_ANY,
     };
     expect_rc(w, engine_acquire(s, now_ms, "/ls/local/l1", NULL, 0, must_not_run, NULL, &lock),
               rc, "acquire in a session that has ended");
@@ -166,7 +166,7 @@ void misuse_closed(struct world *w, const struct agent *a)
     struct lockd_watch *watch = NULL;
     struct lockd_observer *observer = NULL;
     const struct wire_request request = {
-        .method = OP_NODE_GET, .if_generation = WIRE_ANY, .if_instance = WIRE_ANY};
+        .method = OP_NODE_GET, .if_generation = LEASE_ANY, .if_instance = LEASE_ANY};
     expect_rc(w,
               engine_session_open(a->engine, now_ms, NULL, 100, must_not_run, NULL, &session),
               LOCKD_E_CLOSED, "open a session of a closed client");

@@ -149,10 +149,10 @@ static void check_cached(struct world *w, uint32_t agent, struct bytes path, boo
 static struct wire_request request_of(enum operation method, const char *name, bool cache)
 {
     return (struct wire_request){.method = method,
-                                 .name = {.data = name, .size = strlen(name)},
+                                 .name = {.chars = name, .size = strlen(name)},
                                  .cache = cache,
-                                 .if_generation = WIRE_ANY,
-                                 .if_instance = WIRE_ANY};
+                                 .if_generation = LEASE_ANY,
+                                 .if_instance = LEASE_ANY};
 }
 
 static void check_name(struct world *w, uint32_t agent, struct lockd_session *session,

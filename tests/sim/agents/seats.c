@@ -170,7 +170,7 @@ static void acquire(struct world *w, uint32_t agent, uint32_t seat, uint32_t ind
     void *context = agent_call_begin(w, agent, seat, index, CALL_ACQUIRE);
     agent_call_within(w, timeout_ms);
     agent_call_newest(w)->mode =
-        options.mode == LOCKD_SHARED || options.places > 0 ? WIRE_SHARED : WIRE_EXCLUSIVE;
+        options.mode == LOCKD_SHARED || options.places > 0 ? LEASE_SHARED : LEASE_EXCLUSIVE;
     agent_call_newest(w)->name = seat_lock->name;
     /* Some programs take the lock from the answer instead. */
     struct lockd_lock **lock = chance_percent(rng, 85) ? &seat_lock->lock : NULL;
@@ -202,7 +202,7 @@ static void campaign(struct world *w, uint32_t agent, uint32_t seat, uint32_t in
     const int timeout_ms = any_timeout(rng);
     void *context = agent_call_begin(w, agent, seat, index, CALL_CAMPAIGN);
     agent_call_within(w, timeout_ms);
-    agent_call_newest(w)->mode = WIRE_EXCLUSIVE;
+    agent_call_newest(w)->mode = LEASE_EXCLUSIVE;
     agent_call_newest(w)->name = seat_lock->name;
     const int size = snprintf(value, sizeof value, "s%u", w->agents->calls_count);
     const enum lockd_rc rc =
@@ -224,7 +224,7 @@ static void *begin_held(struct world *w, uint32_t agent, uint32_t seat, uint32_t
     struct call *c = agent_call_newest(w);
     c->name = seat_lock->name;
     c->token = engine_lock_token(seat_lock->lock);
-    c->mode = seat_lock->leads ? WIRE_EXCLUSIVE : 0;
+    c->mode = seat_lock->leads ? LEASE_EXCLUSIVE : 0;
     return context;
 }
 
@@ -333,11 +333,11 @@ static void use_file(struct world *w, uint32_t agent, uint32_t seat)
     const int name_size = snprintf(name, sizeof name, "/ls/sim/s%u", file - 1);
     const struct wire_request request = {
         .method = OP_NODE_PUT,
-        .name = {.data = name, .size = (size_t)name_size},
+        .name = {.chars = name, .size = (size_t)name_size},
         .has_content = true,
-        .content = {.data = content, .size = (size_t)size},
-        .if_generation = WIRE_ANY,
-        .if_instance = WIRE_ANY,
+        .content = {.chars = content, .size = (size_t)size},
+        .if_generation = LEASE_ANY,
+        .if_instance = LEASE_ANY,
     };
     agent_call_begun(w, engine_call(a->engine, agent_now_ms(w, a), a->seats[seat].session,
                                     &request, timeout_ms, agent_call_done, context));
@@ -375,10 +375,10 @@ static void use_names(struct world *w, uint32_t agent, uint32_t seat)
     void *context = agent_call_begin(w, agent, seat, 0, CALL_FILE);
     const struct wire_request request = {
         .method = method,
-        .name = {.data = name, .size = strlen(name)},
-        .kind = index == NAME_DIRECTORY ? WIRE_DIRECTORY : WIRE_FILE,
-        .if_generation = WIRE_ANY,
-        .if_instance = WIRE_ANY,
+        .name = {.chars = name, .size = strlen(name)},
+        .kind = index == NAME_DIRECTORY ? LEASE_DIRECTORY : LEASE_FILE,
+        .if_generation = LEASE_ANY,
+        .if_instance = LEASE_ANY,
     };
     /* Clients without sessions (workload.c) also write "b".  Only its session identifies the
      * write of an agent. */
@@ -408,11 +408,11 @@ static void check_sequencer(struct world *w, uint32_t agent, uint32_t seat)
     c->token = other->sequencer.token;
     const struct wire_request request = {
         .method = OP_LOCK_CHECK,
-        .name = {.data = name, .size = strlen(name)},
+        .name = {.chars = name, .size = strlen(name)},
         .mode = c->mode,
         .token = c->token,
-        .if_generation = WIRE_ANY,
-        .if_instance = WIRE_ANY,
+        .if_generation = LEASE_ANY,
+        .if_instance = LEASE_ANY,
     };
     agent_call_begun(w, engine_call(a->engine, agent_now_ms(w, a), NULL, &request, 3000,
                                     agent_call_done, context));

@@ -21,9 +21,9 @@ static const enum { LOCAL_SOCKET, ONE_PORT, ALL_PORTS } reaches[] = {LOCAL_SOCKE
 static const enum { STATUS, END, LIST_ONE, LIST_LOCK, LIST_PRINCIPAL, LIST_PAGE, LIST_ALL }
 actions[] = {STATUS, END, END, LIST_ONE, LIST_LOCK, LIST_PRINCIPAL, LIST_PAGE, LIST_ALL};
 
-static struct wire_text wire_text_of(const char *text)
+static struct bytes wire_text_of(const char *text)
 {
-    return (struct wire_text){.data = text, .size = strlen(text)};
+    return (struct bytes){.chars = text, .size = strlen(text)};
 }
 
 /* ------------------------------------------------------------------ the client */
@@ -85,8 +85,8 @@ static void send_request(struct world *w)
     struct wire_request request = {.method = action == STATUS ? OP_CELL_STATUS
                                              : action == END  ? OP_SESSION_END
                                                               : OP_SESSION_LIST,
-                                   .if_generation = WIRE_ANY,
-                                   .if_instance = WIRE_ANY};
+                                   .if_generation = LEASE_ANY,
+                                   .if_instance = LEASE_ANY};
     if (action == END || action == LIST_ONE) {
         request.subject = number;
     } else if (action == LIST_LOCK) {
@@ -154,7 +154,7 @@ static void check_own(struct world *w, const struct replica *r,
 {
     const char *name = agent_principal(w, AGENT_TOOL);
     const struct bytes principal = bytes_of(name, strlen(name));
-    if (!bytes_equal(bytes_of(listed->principal.data, listed->principal.size), principal)) {
+    if (!bytes_equal(listed->principal, principal)) {
         world_fail(w, "rights", "replica %u lists another principal's session", r->index + 1);
     }
 }

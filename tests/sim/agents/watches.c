@@ -320,7 +320,7 @@ static bool holds_place(const struct world *w, const struct call *call, uint64_t
             holds = e->change == LEASE_GRANTED;
         }
     }
-    return holds && call->mode == WIRE_SHARED;
+    return holds && call->mode == LEASE_SHARED;
 }
 
 bool sequencer_valid(const struct world *w, const struct call *call, uint64_t revision)
@@ -331,7 +331,7 @@ bool sequencer_valid(const struct world *w, const struct call *call, uint64_t re
     const struct leadership leadership = leadership_at(w, agent_path(call->name), revision);
     const bool shared = leadership.mode == LEASE_SHARED;
     return leadership.holders > 0 && leadership.token == call->token &&
-           shared == (call->mode == WIRE_SHARED);
+           shared == (call->mode == LEASE_SHARED);
 }
 
 static void drop_observer(struct world *w, uint32_t agent, struct agent_observer *s)

@@ -33,11 +33,11 @@ struct texts {
     bool sessionless; /* The request has no session, and so no locks of its own. */
 };
 
-static struct wire_text keep(struct texts *t, const char *text)
+static struct bytes keep(struct texts *t, const char *text)
 {
     char *kept = t->text[t->count++];
     const int size = snprintf(kept, TEXT_SIZE, "%s", text);
-    return (struct wire_text){.data = kept, .size = (size_t)size};
+    return (struct bytes){.chars = kept, .size = (size_t)size};
 }
 
 static struct bytes bytes_of_text(const char *text)
@@ -45,7 +45,7 @@ static struct bytes bytes_of_text(const char *text)
     return bytes_of(text, strlen(text));
 }
 
-static struct wire_text name_of(struct texts *t, struct bytes path)
+static struct bytes name_of(struct texts *t, struct bytes path)
 {
     char name[TEXT_SIZE];
     snprintf(name, sizeof name, "/ls/local/%.*s", (int)path.size, (const char *)path.data);
@@ -53,7 +53,7 @@ static struct wire_text name_of(struct texts *t, struct bytes path)
 }
 
 /* Returns one of the fixed names, or an existing node with a sequence number. */
-static struct wire_text any_name(struct world *w, struct texts *t)
+static struct bytes any_name(struct world *w, struct texts *t)
 {
     struct rng *rng = &w->agents->rng;
     const struct model *m = audit_model(w);
@@ -69,15 +69,15 @@ static struct wire_text any_name(struct world *w, struct texts *t)
 }
 
 /* Returns the model's node for the name, which may be outdated when the request is executed. */
-static const struct model_node *node_of(struct world *w, struct wire_text name)
+static const struct model_node *node_of(struct world *w, struct bytes name)
 {
     static const size_t prefix = sizeof "/ls/local/" - 1;
-    return model_find(audit_model(w), bytes_of(name.data + prefix, name.size - prefix));
+    return model_find(audit_model(w), bytes_of(name.chars + prefix, name.size - prefix));
 }
 
 /* Returns a random guard: a lock that the session may or may not hold, or some agent's newest
  * sequencer, whose lock may have been released long ago. */
-static struct wire_guard any_guard(struct world *w, uint32_t agent, uint32_t seat,
+static struct lease_guard any_guard(struct world *w, uint32_t agent, uint32_t seat,
                                    struct texts *t)
 {
     struct rng *rng = &w->agents->rng;
@@ -85,22 +85,22 @@ static struct wire_guard any_guard(struct world *w, uint32_t agent, uint32_t sea
     const struct agent *other = &w->agents->all[rng_below(rng, w->agents->count)];
     char name[AGENT_NAME_MAX];
     if (other->sequencer.token != 0 && (t->sessionless || chance_percent(rng, 60))) {
-        return (struct wire_guard){
-            .name = keep(t, agent_name(agent_names[other->sequencer.name], name)),
+        return (struct lease_guard){
+            .path = keep(t, agent_name(agent_names[other->sequencer.name], name)),
             .mode = other->sequencer.mode,
             .token = other->sequencer.token};
     }
     if (t->sessionless) {
-        return (struct wire_guard){.token = 0};
+        return (struct lease_guard){.token = 0};
     }
     const uint32_t lock = s->locks[rng_below(rng, SEAT_LOCKS)].name;
-    return (struct wire_guard){.name = keep(t, agent_name(agent_names[lock], name))};
+    return (struct lease_guard){.path = keep(t, agent_name(agent_names[lock], name))};
 }
 
 static uint64_t any_ttl_ms(struct world *w)
 {
     struct rng *rng = &w->agents->rng;
-    return chance_percent(rng, 10) ? WIRE_NO_TTL
+    return chance_percent(rng, 10) ? LEASE_TTL_NONE
            : w->seed % LONG_LIFE_SEEDS == 0 && chance_percent(rng, 40)
                ? rng_between(rng, 12000, 30000)
                : rng_between(rng, 1000, 6000);
@@ -121,7 +121,7 @@ static void set_options(struct world *w, struct texts *t, struct wire_request *r
     const struct model_node *node = node_of(w, r->name);
     const bool is_directory =
         node != NULL ? node->kind == LEASE_DIRECTORY : chance_percent(rng, 15);
-    r->kind = is_directory ? WIRE_DIRECTORY : WIRE_FILE;
+    r->kind = is_directory ? LEASE_DIRECTORY : LEASE_FILE;
     set_content(w, t, r);
     if (r->method == OP_NODE_CREATE && chance_percent(rng, 50)) {
         r->sequential = true;
@@ -140,8 +140,8 @@ static struct wire_request any_operation(struct world *w, uint32_t agent, uint32
     struct rng *rng = &w->agents->rng;
     struct wire_request r = {.method = method,
                              .name = any_name(w, t),
-                             .if_generation = WIRE_ANY,
-                             .if_instance = WIRE_ANY};
+                             .if_generation = LEASE_ANY,
+                             .if_instance = LEASE_ANY};
     const struct model_node *node = node_of(w, r.name);
     if (method == OP_NODE_GET) {
         return r;
@@ -162,33 +162,33 @@ static struct wire_request any_operation(struct world *w, uint32_t agent, uint32
     return r;
 }
 
-static struct wire_condition any_condition(struct world *w, uint32_t agent, uint32_t seat,
+static struct lease_condition any_condition(struct world *w, uint32_t agent, uint32_t seat,
                                            struct texts *t)
 {
     struct rng *rng = &w->agents->rng;
-    struct wire_condition c = {
-        .test = (enum wire_test)rng_between(rng, WIRE_IF_EXISTS, WIRE_IF_HELD)};
-    if (c.test == WIRE_IF_HELD) {
+    struct lease_condition c = {
+        .test = (enum lease_test)rng_between(rng, LEASE_IF_EXISTS, LEASE_IF_HELD)};
+    if (c.test == LEASE_IF_HELD) {
         c.guard = any_guard(w, agent, seat, t);
-        c.test = c.guard.name.data == NULL ? WIRE_IF_EXISTS : WIRE_IF_HELD;
+        c.test = c.guard.path.data == NULL ? LEASE_IF_EXISTS : LEASE_IF_HELD;
     }
-    if (c.test == WIRE_IF_HELD) {
+    if (c.test == LEASE_IF_HELD) {
         return c;
     }
-    c.name = any_name(w, t);
-    const struct model_node *node = node_of(w, c.name);
-    if (c.test == WIRE_IF_INSTANCE) {
+    c.path = any_name(w, t);
+    const struct model_node *node = node_of(w, c.path);
+    if (c.test == LEASE_IF_INSTANCE) {
         c.number = node == NULL ? 1 : node->instance;
-    } else if (c.test == WIRE_IF_GENERATION) {
+    } else if (c.test == LEASE_IF_GENERATION) {
         c.number = node == NULL ? 0 : node->content_generation;
-    } else if (c.test == WIRE_IF_CONTENT) {
+    } else if (c.test == LEASE_IF_CONTENT) {
         char content[TEXT_SIZE];
         snprintf(content, sizeof content, "%.*s", node == NULL ? 0 : (int)node->content.size,
                  node == NULL ? "" : (const char *)node->content.data);
         c.content = keep(t, content);
-    } else if (c.test == WIRE_IF_LOCKED || c.test == WIRE_IF_FREE) {
+    } else if (c.test == LEASE_IF_LOCKED || c.test == LEASE_IF_FREE) {
         char name[AGENT_NAME_MAX];
-        c.name = keep(t, agent_name(agent_names[rng_below(rng, NAME_ELECTIONS)], name));
+        c.path = keep(t, agent_name(agent_names[rng_below(rng, NAME_ELECTIONS)], name));
     }
     return c;
 }
@@ -224,12 +224,12 @@ static void commit(struct world *w, uint32_t agent, uint32_t seat)
                                              OP_NODE_DELETE, OP_NODE_GET, OP_NODE_SET_ACL};
     struct rng *rng = &w->agents->rng;
     struct texts texts = {.sessionless = chance_percent(rng, 25)};
-    struct wire_condition conditions[CONDITIONS_MAX];
+    struct lease_condition conditions[CONDITIONS_MAX];
     struct wire_request operations[2 * OPERATIONS_MAX];
     (void)agent_call_begin(w, agent, seat, 0, CALL_COMMIT);
     struct wire_request request = {.method = OP_NODE_TXN,
-                                   .if_generation = WIRE_ANY,
-                                   .if_instance = WIRE_ANY,
+                                   .if_generation = LEASE_ANY,
+                                   .if_instance = LEASE_ANY,
                                    .conditions = conditions,
                                    .conditions_count =
                                        (uint32_t)rng_below(rng, CONDITIONS_MAX + 1),
@@ -256,9 +256,9 @@ static void change_name(struct world *w, uint32_t agent, uint32_t seat, enum ope
     const struct wire_request request = {
         .method = method,
         .name = name_of(&texts, path),
-        .kind = method == OP_NODE_CREATE ? WIRE_DIRECTORY : WIRE_KIND_NONE,
-        .if_generation = WIRE_ANY,
-        .if_instance = WIRE_ANY};
+        .kind = method == OP_NODE_CREATE ? LEASE_DIRECTORY : LEASE_KIND_NONE,
+        .if_generation = LEASE_ANY,
+        .if_instance = LEASE_ANY};
     begin(w, agent, seat, &request, /* sessionless= */ false);
 }
 

@@ -12,8 +12,8 @@
 enum { RETRANSMIT_US = 50000 };
 
 /* The first line of a link in each direction. */
-static const struct wire_text origin = {"{\"link\":\"is forwarded\"}\n", 24};
-static const struct wire_text accepted = {"{\"link\":\"is accepted\"}\n", 23};
+static const struct bytes origin = BYTES_LITERAL("{\"link\":\"is forwarded\"}\n");
+static const struct bytes accepted = BYTES_LITERAL("{\"link\":\"is accepted\"}\n");
 
 struct forwarding {
     struct world *w;
@@ -110,12 +110,12 @@ static void close_connection(struct forwarding *f)
 
 static void send_buffer(struct forwarding *f, struct wire_buffer *b)
 {
-    f->transport->send_down(f->w, f->connection, (struct wire_text){b->data, b->size});
+    f->transport->send_down(f->w, f->connection, (struct bytes){.chars = b->data, .size = b->size});
     wire_buffer_free(b);
 }
 
 /* Answers a request in the place of the service.  WIRE_OK confirms client.forward. */
-static enum forwarding_verdict answer(struct forwarding *f, struct wire_text line,
+static enum forwarding_verdict answer(struct forwarding *f, struct bytes line,
                                       enum wire_error error)
 {
     struct wire_memory memory = {0};
@@ -137,7 +137,7 @@ static enum forwarding_verdict answer(struct forwarding *f, struct wire_text lin
     return FORWARDING_HANDLED;
 }
 
-static enum forwarding_verdict answer_forward(struct forwarding *f, struct wire_text line)
+static enum forwarding_verdict answer_forward(struct forwarding *f, struct bytes line)
 {
     if (f->rule.state != FORWARD_FAILED) {
         f->has_asked = f->client == NULL;
@@ -149,10 +149,10 @@ static enum forwarding_verdict answer_forward(struct forwarding *f, struct wire_
     return answer(f, line, f->error);
 }
 
-enum forwarding_verdict forwarding_take(struct forwarding *f, struct wire_text line)
+enum forwarding_verdict forwarding_take(struct forwarding *f, struct bytes line)
 {
     static const char method[] = "\"client.forward\"";
-    const bool asks = memmem(line.data, line.size, method, sizeof method - 1) != NULL;
+    const bool asks = memmem(line.chars, line.size, method, sizeof method - 1) != NULL;
     if (f->r->level < PAXOS_LEVEL_FORWARDING && f->client == NULL) {
         return asks ? answer(f, line, WIRE_METHOD_NOT_FOUND) : FORWARDING_FOR_SERVICE;
     }
@@ -224,9 +224,9 @@ void forwarding_link_connected(struct forwarding *link)
     wake_client(link)->link_connected = true;
 }
 
-void forwarding_link_received(struct forwarding *link, struct wire_text data)
+void forwarding_link_received(struct forwarding *link, struct bytes data)
 {
-    wire_append(&wake_client(link)->input, data.data, data.size);
+    wire_append(&wake_client(link)->input, data.chars, data.size);
 }
 
 void forwarding_link_lost(struct forwarding *link)
@@ -248,7 +248,8 @@ static void relay_lines(struct forwarding *f)
     size_t at = 0;
     for (const char *end;
          at < f->input.size && (end = memchr(f->input.data + at, '\n', f->input.size - at));) {
-        const struct wire_text line = {f->input.data + at, (size_t)(end - f->input.data) + 1 - at};
+        const struct bytes line =
+            {.chars = f->input.data + at, .size = (size_t)(end - f->input.data) + 1 - at};
         at += line.size;
         if (f->rule.state == FORWARD_DIALING) {
             forward_link_accepted(&f->rule);

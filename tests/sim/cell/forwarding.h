@@ -16,9 +16,9 @@
 /* Connections have the transport's numbers.  `w` is the world of the replicas. */
 struct forwarding_transport {
     uint64_t (*dial)(struct world *w, uint64_t client, uint32_t master); /* Returns the link. */
-    void (*send_up)(struct world *w, uint64_t link, struct wire_text line);
+    void (*send_up)(struct world *w, uint64_t link, struct bytes line);
     void (*hang_up)(struct world *w, uint64_t link); /* The follower closes its end. */
-    void (*send_down)(struct world *w, uint64_t connection, struct wire_text line);
+    void (*send_down)(struct world *w, uint64_t connection, struct bytes line);
     void (*resume)(struct world *w, uint64_t connection); /* Offers the waiting lines again. */
     void (*close)(struct world *w, uint64_t connection);  /* The accepting replica closes it. */
 };
@@ -40,7 +40,7 @@ enum forwarding_verdict {
 };
 
 /* Offers the connection's next line, which has its newline. */
-enum forwarding_verdict forwarding_take(struct forwarding *f, struct wire_text line);
+enum forwarding_verdict forwarding_take(struct forwarding *f, struct bytes line);
 
 /* The accepting replica has noticed that the connection is closed. */
 void forwarding_closed(struct forwarding *f);
@@ -51,7 +51,7 @@ void forwarding_adapt_event(const struct forwarding *f, struct wire_notification
 
 /* What arrives at the follower's end of a link. */
 void forwarding_link_connected(struct forwarding *link);
-void forwarding_link_received(struct forwarding *link, struct wire_text data);
+void forwarding_link_received(struct forwarding *link, struct bytes data);
 void forwarding_link_lost(struct forwarding *link);
 
 /* When to try again to deliver the link's bytes; 0: they pass now. */

@@ -330,8 +330,8 @@ void audit_replied(struct world *w, struct replica *r, const struct service_repl
         world_fail(w, "first-admin", "replica %u answers %s before the first lists",
                    r->index + 1, operation_name(reply->op));
     }
-    const bool current = reply->level == SERVICE_LINEARIZABLE || reply->level == SERVICE_LEASE;
-    if (executed && reply->level == SERVICE_LINEARIZABLE) {
+    const bool current = reply->level == WIRE_LINEARIZABLE || reply->level == WIRE_LEASE;
+    if (executed && reply->level == WIRE_LINEARIZABLE) {
         reads_acknowledged(
             w, (struct history_index){.slot = reply->slot, .position = reply->position});
     }

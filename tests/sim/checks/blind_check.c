@@ -61,7 +61,7 @@ enum { NOT_HELD, HELD_EXCLUSIVE, HELD_SHARED };
 
 static uint64_t held_as(const struct call *c)
 {
-    return c->mode == WIRE_SHARED ? HELD_SHARED : HELD_EXCLUSIVE;
+    return c->mode == LEASE_SHARED ? HELD_SHARED : HELD_EXCLUSIVE;
 }
 
 /* Tokens may be skipped: some grants never reach their client. */

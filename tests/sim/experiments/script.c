@@ -92,7 +92,7 @@ static void acquire(struct world *w, uint32_t agent, const struct script_step *s
     *seat_lock = (struct seat_lock){.name = s->name, .asking = true, .leads = leads};
     void *context =
         agent_call_begin(w, agent, 0, s->number, leads ? CALL_CAMPAIGN : CALL_ACQUIRE);
-    agent_call_newest(w)->mode = WIRE_EXCLUSIVE;
+    agent_call_newest(w)->mode = LEASE_EXCLUSIVE;
     const int size = snprintf(value, sizeof value, "s%u", w->agents->calls_count);
     agent_call_begun(w, leads ? engine_campaign(a->seats[0].session, agent_now_ms(w, a), name,
                                                 value, (size_t)size, &options, timeout_ms(s),
@@ -128,21 +128,21 @@ static void call_file(struct world *w, uint32_t agent, const struct script_step 
         .method = puts    ? OP_NODE_PUT
                   : makes ? OP_NODE_CREATE
                           : OP_NODE_GET,
-        .name = {.data = name, .size = strlen(name)},
-        .kind = makes ? WIRE_DIRECTORY : WIRE_FILE,
+        .name = {.chars = name, .size = strlen(name)},
+        .kind = makes ? LEASE_DIRECTORY : LEASE_FILE,
         .has_content = puts,
-        .content = {.data = content, .size = puts ? (size_t)size : 0},
-        .if_generation = WIRE_ANY,
-        .if_instance = WIRE_ANY,
+        .content = {.chars = content, .size = puts ? (size_t)size : 0},
+        .if_generation = LEASE_ANY,
+        .if_instance = LEASE_ANY,
     };
     agent_call_begun(w, engine_call(a->engine, agent_now_ms(w, a),
                                     (puts || makes) && !s->alone ? a->seats[0].session : NULL,
                                     &request, TIMEOUT_MS, agent_call_done, context));
 }
 
-static struct wire_text wire_text_of(const char *text)
+static struct bytes wire_text_of(const char *text)
 {
-    return (struct wire_text){.data = text, .size = strlen(text)};
+    return (struct bytes){.chars = text, .size = strlen(text)};
 }
 
 static void commit(struct world *w, uint32_t agent, const struct script_step *s)
@@ -155,23 +155,23 @@ static void commit(struct world *w, uint32_t agent, const struct script_step *s)
     agent_name(agent_names[a->seats[0].locks[s->number].name], lock);
     const struct wire_request operations[] = {{.method = OP_NODE_PUT,
                                                .name = wire_text_of(name),
-                                               .kind = WIRE_FILE,
+                                               .kind = LEASE_FILE,
                                                .has_content = true,
                                                .content = wire_text_of(content),
-                                               .guard = {.name = wire_text_of(lock)},
-                                               .if_generation = WIRE_ANY,
-                                               .if_instance = WIRE_ANY},
+                                               .guard = {.path = wire_text_of(lock)},
+                                               .if_generation = LEASE_ANY,
+                                               .if_instance = LEASE_ANY},
                                               {.method = OP_NODE_CREATE,
                                                .name = wire_text_of("/ls/local/n-"),
-                                               .kind = WIRE_FILE,
+                                               .kind = LEASE_FILE,
                                                .sequential = true,
-                                               .if_generation = WIRE_ANY,
-                                               .if_instance = WIRE_ANY}};
+                                               .if_generation = LEASE_ANY,
+                                               .if_instance = LEASE_ANY}};
     const struct wire_request request = {.method = OP_NODE_TXN,
                                          .then = operations,
                                          .then_count = 2,
-                                         .if_generation = WIRE_ANY,
-                                         .if_instance = WIRE_ANY};
+                                         .if_generation = LEASE_ANY,
+                                         .if_instance = LEASE_ANY};
     agent_call_begun(w, engine_call(a->engine, agent_now_ms(w, a), a->seats[0].session,
                                     &request, TIMEOUT_MS, agent_call_done, context));
 }

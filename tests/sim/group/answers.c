@@ -82,8 +82,8 @@ static bool had_other(const struct op *op)
     bool found = false;
     for (uint32_t i = first_during(op, n); i < n->versions_count; i++) {
         const struct lease_stat *stat = &n->versions[i].stat;
-        found |= op->if_generation != WIRE_ANY && stat->content_generation != op->if_generation;
-        found |= op->if_instance != WIRE_ANY && stat->instance != op->if_instance;
+        found |= op->if_generation != LEASE_ANY && stat->content_generation != op->if_generation;
+        found |= op->if_instance != LEASE_ANY && stat->instance != op->if_instance;
     }
     return found;
 }
@@ -156,8 +156,8 @@ static void check_cache(const struct user *u, struct lockd_session *session,
     const struct wire_request request = {.method = OP_NODE_STAT,
                                          .name = user_name(u, n, name),
                                          .cache = true,
-                                         .if_generation = WIRE_ANY,
-                                         .if_instance = WIRE_ANY};
+                                         .if_generation = LEASE_ANY,
+                                         .if_instance = LEASE_ANY};
     struct lockd_answer *answer;
     if (!engine_cached(session, &request, &answer)) {
         return;

@@ -58,10 +58,10 @@ static void add_account(struct txn *t, struct node *n, int64_t amount)
     const struct version *v = node_now(n);
     const int64_t balance = balance_of(v->content) + amount;
     if (!v->exists) {
-        txn_add_test(t, (struct txn_test){.test = WIRE_IF_MISSING, .node = n});
+        txn_add_test(t, (struct txn_test){.test = LEASE_IF_MISSING, .node = n});
     } else {
         txn_add_test(
-            t, (struct txn_test){.test = WIRE_IF_CONTENT, .node = n, .content = v->content});
+            t, (struct txn_test){.test = LEASE_IF_CONTENT, .node = n, .content = v->content});
     }
     const bool closes = v->exists && balance == 0 && draw_percent(g, 80);
     struct txn_step *step = txn_add_step(t, &t->then, closes ? OP_NODE_DELETE : OP_NODE_PUT, n);
@@ -123,7 +123,7 @@ static void rewrite(struct user *u, struct seat *seat)
     op->writes = 1;
     op->ended = answers_check_write;
     op->if_generation = v->stat.content_generation;
-    op->if_instance = v->exists ? v->stat.instance : WIRE_ANY;
+    op->if_instance = v->exists ? v->stat.instance : LEASE_ANY;
     print_balance(op, balance_of(v->content), op->content);
     const struct wire_request request = {.method = OP_NODE_PUT,
                                          .name = user_name(u, op->node, name),

@@ -17,10 +17,10 @@ static struct wire_request request_of(enum operation method, const char *name)
 {
     return (struct wire_request){.method = method,
                                  .name = text_of_string(name),
-                                 .kind = method == OP_NODE_CREATE ? WIRE_DIRECTORY : WIRE_FILE,
+                                 .kind = method == OP_NODE_CREATE ? LEASE_DIRECTORY : LEASE_FILE,
                                  .has_content = method == OP_NODE_PUT,
-                                 .if_generation = WIRE_ANY,
-                                 .if_instance = WIRE_ANY};
+                                 .if_generation = LEASE_ANY,
+                                 .if_instance = LEASE_ANY};
 }
 
 /* Reads the cell's copy of the ACL.  Returns its generation, or 0 if it doesn't exist. */
@@ -143,7 +143,7 @@ static void protect(struct user *u, struct seat *seat)
     struct op *op = op_new(u, seat, "set the ACL of", files_node(u->group, PROTECTED));
     user_name(u, op->node, name);
     struct wire_request request = request_of(OP_NODE_SET_ACL, name);
-    request.kind = WIRE_KIND_NONE;
+    request.kind = LEASE_KIND_NONE;
     request.acl[LEASE_WRITE] = text_of_string(op->node->denied ? "" : "team");
     op_begun(op, engine_call(u->engine, user_now_ms(u), seat->session, &request, op->timeout_ms,
                              op_done, op));
@@ -172,7 +172,7 @@ static void change_restless(struct user *u, struct seat *seat)
         request.content = text_of_string(draw_percent(g, 50) ? "guest" : "# none");
         request.ttl_ms = draw_percent(g, 70) ? 0 : draw_between(g, 1000, RESTLESS_TTL_MS_MAX);
     } else {
-        request.kind = WIRE_KIND_NONE;
+        request.kind = LEASE_KIND_NONE;
     }
     if (request.method == OP_NODE_SET_ACL) {
         request.acl[LEASE_READ] = text_of_string(draw_percent(g, 50) ? "team" : "");
@@ -245,8 +245,8 @@ static void repair_restless(const struct cell *source, struct cell *c)
     if (has_original &&
         (!has_copy || !bytes_equal(content, copied) || ttl_ms != ttl_ms_of(c, path))) {
         request = request_of(OP_NODE_PUT, "/ls/local/" RESTLESS);
-        request.content = (struct wire_text){(const char *)content.data, content.size};
-        request.ttl_ms = ttl_ms != 0 ? ttl_ms : WIRE_NO_TTL;
+        request.content = content;
+        request.ttl_ms = ttl_ms != 0 ? ttl_ms : LEASE_TTL_NONE;
     } else if (have_same(source, c, RESTLESS)) {
         return;
     } else if (lease_acl(source->state, path, names) == LEASE_OK) {
@@ -276,7 +276,7 @@ void copies_repair(const struct cell *source, struct cell *c)
             }
             return;
         }
-        request.content = (struct wire_text){(const char *)content.data, content.size};
+        request.content = content;
     } else if (lease_get(source->state, bytes_of_string("acl"), &stat, &content) != LEASE_OK) {
         return;
     }

@@ -123,7 +123,7 @@ static void on_lost(struct group *g, uint32_t who, uint64_t what, const char *wh
     group_after(g, 0, (struct event){.run = on_timer, .b = what});
 }
 
-static void on_received(struct group *g, uint32_t who, uint64_t what, struct wire_text data)
+static void on_received(struct group *g, uint32_t who, uint64_t what, struct bytes data)
 {
     (void)who, (void)what;
     struct cuts *b = g->cuts;
@@ -133,7 +133,7 @@ static void on_received(struct group *g, uint32_t who, uint64_t what, struct wir
     data.size--;
     if (!wire_parse_reply(&b->memory, OP_GROUP_QUERY, data, &reply, detail) ||
         (reply.error == WIRE_OK &&
-         !group_report_decode(bytes_of(reply.content.data, reply.content.size), &report))) {
+         !group_report_decode(reply.content, &report))) {
         world_fail(&g->world, "codec", "the answer to a hold can't be decoded");
     }
     cut_answered(&b->cut, reply.error == WIRE_OK ? &report : NULL);
@@ -164,10 +164,11 @@ static void ask(struct group *g, struct cut_action action)
     wire_print_request(&b->line, &(struct wire_request){.method = OP_GROUP_QUERY,
                                                         .id = text_of_string("1"),
                                                         .has_content = true,
-                                                        .content = {(const char *)room, w.size},
-                                                        .if_generation = WIRE_ANY,
-                                                        .if_instance = WIRE_ANY});
-    tcp_send(g, b->connection, (struct wire_text){b->line.data, b->line.size}, /* late_us= */ 0);
+                                                        .content = bytes_of(room, w.size),
+                                                        .if_generation = LEASE_ANY,
+                                                        .if_instance = LEASE_ANY});
+    tcp_send(g, b->connection, (struct bytes){.chars = b->line.data, .size = b->line.size},
+             /* late_us= */ 0);
     world_at(&g->world, action.until_ms * WORLD_MS, (struct event){.run = on_timer, .b = b->step});
 }
 

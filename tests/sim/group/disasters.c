@@ -639,8 +639,8 @@ static void form_group(struct group *g)
                                            .name = text_of_string(name),
                                            .has_content = true,
                                            .content = text_of_string("x"),
-                                           .if_generation = WIRE_ANY,
-                                           .if_instance = WIRE_ANY});
+                                           .if_generation = LEASE_ANY,
+                                           .if_instance = LEASE_ANY});
     }
     pause_faults(g, true);
     for (uint64_t i = 0, count = draw_between(g, 2, SITES); i < count; i++) {

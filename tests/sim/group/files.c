@@ -63,8 +63,8 @@ static struct wire_request request_of(const struct op *op, enum operation method
                                  .name = user_name(op->user, n, name),
                                  .has_content = writes,
                                  .content = text_of_string(writes ? op->content : ""),
-                                 .if_generation = WIRE_ANY,
-                                 .if_instance = WIRE_ANY};
+                                 .if_generation = LEASE_ANY,
+                                 .if_instance = LEASE_ANY};
 }
 
 static void begin(struct op *op, const struct wire_request *request)
@@ -94,8 +94,8 @@ static void guard(struct op *op, const struct seat *seat, struct wire_request *r
         h->node->top == op->node->top) {
         op->guard = h->node;
         op->token = engine_lock_token(h->lock);
-        request->guard = (struct wire_guard){.name = user_name(op->user, h->node, name),
-                                             .mode = WIRE_EXCLUSIVE,
+        request->guard = (struct lease_guard){.path = user_name(op->user, h->node, name),
+                                             .mode = LEASE_EXCLUSIVE,
                                              .token = op->token};
     }
 }
@@ -123,7 +123,7 @@ static void put_large_file(struct user *u, struct seat *seat, struct node *n)
     struct wire_request request = request_of(op, OP_NODE_PUT, n, name);
     memset(content, 'a' + (int)(op->id % 26), sizeof content);
     memcpy(content, op->content, request.content.size);
-    request.content = (struct wire_text){content, sizeof content};
+    request.content = (struct bytes){.chars = content, .size = sizeof content};
     begin(op, &request);
 }
 
@@ -132,7 +132,7 @@ void files_make_directory(struct user *u, struct seat *seat, struct node *n)
     char name[NAME_SIZE];
     struct op *op = op_new(u, seat, "mkdir", n);
     struct wire_request request = request_of(op, OP_NODE_CREATE, n, name);
-    request.kind = WIRE_DIRECTORY;
+    request.kind = LEASE_DIRECTORY;
     op->ended = answers_check_write;
     begin(op, &request);
 }
@@ -164,7 +164,7 @@ static void create_numbered(struct user *u, struct seat *seat)
     struct op *op = new_write(u, seat, "create numbered", files_node(u->group, "n-"));
     struct wire_request request = request_of(op, OP_NODE_PUT, op->node, name);
     request.method = OP_NODE_CREATE;
-    request.kind = WIRE_FILE;
+    request.kind = LEASE_FILE;
     request.sequential = true;
     op->ended = on_numbered;
     begin(op, &request);
@@ -216,10 +216,10 @@ static void set_quota(struct user *u)
                     .method = OP_CELL_CONFIGURE,
                     .name = user_name(u, t->nodes[0], name),
                     .sets_quota = true,
-                    .quota_nodes = draw_percent(g, 30) ? WIRE_ANY : draw_between(g, 8, 30),
-                    .quota_bytes = WIRE_ANY,
-                    .if_generation = WIRE_ANY,
-                    .if_instance = WIRE_ANY});
+                    .quota_nodes = draw_percent(g, 30) ? LEASE_ANY : draw_between(g, 8, 30),
+                    .quota_bytes = LEASE_ANY,
+                    .if_generation = LEASE_ANY,
+                    .if_instance = LEASE_ANY});
 }
 
 /* ------------------------------------------------------------------- reads */
@@ -256,8 +256,8 @@ static void list_root(struct user *u)
     op->ended = answers_check_root;
     begin(op, &(struct wire_request){.method = OP_NODE_LIST,
                                      .name = text_of_string(name),
-                                     .if_generation = WIRE_ANY,
-                                     .if_instance = WIRE_ANY});
+                                     .if_generation = LEASE_ANY,
+                                     .if_instance = LEASE_ANY});
 }
 
 static void on_locks_listed(struct op *op, const struct lockd_answer *answer)
@@ -284,8 +284,8 @@ static void list_locks(struct user *u)
     op->ended = on_locks_listed;
     begin(op, &(struct wire_request){.method = OP_LOCK_LIST,
                                      .page_cursor = u->next_lock,
-                                     .if_generation = WIRE_ANY,
-                                     .if_instance = WIRE_ANY});
+                                     .if_generation = LEASE_ANY,
+                                     .if_instance = LEASE_ANY});
 }
 
 void files_act(struct user *u, struct seat *seat, enum work workload)

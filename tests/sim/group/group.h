@@ -176,9 +176,9 @@ static inline struct bytes bytes_of_string(const char *text)
     return bytes_of(text, strlen(text));
 }
 
-static inline struct wire_text text_of_string(const char *text)
+static inline struct bytes text_of_string(const char *text)
 {
-    return (struct wire_text){.data = text, .size = strlen(text)};
+    return (struct bytes){.chars = text, .size = strlen(text)};
 }
 
 static inline uint64_t draw_below(struct group *g, uint64_t bound)
@@ -305,7 +305,7 @@ struct tcp_client {
      * stopped or cut off.  A past time means that data flows. */
     uint64_t (*blocked_until_us)(struct group *g, uint32_t who, uint32_t cell, bool to_client);
     void (*connected)(struct group *g, uint32_t who, uint64_t what);
-    void (*received)(struct group *g, uint32_t who, uint64_t what, struct wire_text data);
+    void (*received)(struct group *g, uint32_t who, uint64_t what, struct bytes data);
     void (*lost)(struct group *g, uint32_t who, uint64_t what, const char *why);
     bool uses_front; /* The plan's front applies to `who`. */
     const char *principal;
@@ -321,7 +321,7 @@ uint64_t tcp_dial(struct group *g, const struct tcp_client *client, uint32_t who
 
 /* Sends data, which arrives `late_us` later than usual.  May be called before the connection is
  * established. */
-void tcp_send(struct group *g, uint64_t connection, struct wire_text data, uint64_t late_us);
+void tcp_send(struct group *g, uint64_t connection, struct bytes data, uint64_t late_us);
 
 /* Closes a connection.  The client gets no more callbacks, but the data that it has sent still
  * arrives. */

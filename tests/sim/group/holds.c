@@ -303,10 +303,10 @@ static void check_sequencer(struct user *u, const struct hold *h)
     op->ended = on_checked;
     const struct wire_request request = {.method = OP_LOCK_CHECK,
                                          .name = user_name(u, h->node, name),
-                                         .mode = h->exclusive ? WIRE_EXCLUSIVE : WIRE_SHARED,
+                                         .mode = h->exclusive ? LEASE_EXCLUSIVE : LEASE_SHARED,
                                          .token = op->token,
-                                         .if_generation = WIRE_ANY,
-                                         .if_instance = WIRE_ANY};
+                                         .if_generation = LEASE_ANY,
+                                         .if_instance = LEASE_ANY};
     op_begun(op, engine_call(u->engine, user_now_ms(u), /* session= */ NULL, &request,
                              op->timeout_ms, op_done, op));
 }
@@ -317,14 +317,14 @@ static void write_through(struct user *u, struct seat *seat, struct hold *h)
     const struct wire_request put = {.method = OP_NODE_PUT,
                                      .has_content = true,
                                      .content = text_of_string(op->content),
-                                     .if_generation = WIRE_ANY,
-                                     .if_instance = WIRE_ANY};
+                                     .if_generation = LEASE_ANY,
+                                     .if_instance = LEASE_ANY};
     op->writes = 1;
     if (h->elects) {
         op->hold = h;
         op->guard = h->node;
         op->token = engine_lock_token(h->lock);
-        op_begun(op, engine_proclaim(h->lock, user_now_ms(u), put.content.data,
+        op_begun(op, engine_proclaim(h->lock, user_now_ms(u), put.content.chars,
                                      put.content.size, op->timeout_ms, op_done, op));
     } else {
         op->if_instance = engine_handle_instance(h->handle);

@@ -111,21 +111,21 @@ static struct truth test_node(const struct txn *t, const struct txn_test *test,
 {
     const struct node *n = test->node;
     const struct group *g = t->op->user->group;
-    if (test->test == WIRE_IF_HELD) {
+    if (test->test == LEASE_IF_HELD) {
         return test_holding(t, test, since_us);
     }
-    if (test->test == WIRE_IF_LOCKED || test->test == WIRE_IF_FREE) {
+    if (test->test == LEASE_IF_LOCKED || test->test == LEASE_IF_FREE) {
         const bool was = n->locked || n->unlocked_us >= since_us || g->losses > 0;
-        if (test->test == WIRE_IF_LOCKED) {
+        if (test->test == LEASE_IF_LOCKED) {
             return (struct truth){.may_hold = was, .may_fail = !n->locked};
         }
         return (struct truth){.may_hold = !n->locked, .may_fail = was};
     }
     const struct version *v = version_after(t, 0, n);
-    const bool holds = test->test == WIRE_IF_EXISTS     ? v->exists
-                       : test->test == WIRE_IF_MISSING  ? !v->exists
-                       : test->test == WIRE_IF_INSTANCE ? v->stat.instance == test->number
-                       : test->test == WIRE_IF_CONTENT
+    const bool holds = test->test == LEASE_IF_EXISTS     ? v->exists
+                       : test->test == LEASE_IF_MISSING  ? !v->exists
+                       : test->test == LEASE_IF_INSTANCE ? v->stat.instance == test->number
+                       : test->test == LEASE_IF_CONTENT
                            ? v->exists && bytes_equal(v->content, test->content)
                            : v->stat.content_generation == test->number;
     return (struct truth){holds, !holds};
@@ -136,7 +136,7 @@ static void judge_tests(const struct txn *t, uint64_t since_us)
     struct truth all = {.may_hold = true};
     for (uint32_t i = 0; i < t->tests_count; i++) {
         const struct truth truth = test_node(t, &t->tests[i], since_us);
-        sometimes_if(t->succeeded && t->tests[i].test == WIRE_IF_HELD && truth.may_fail,
+        sometimes_if(t->succeeded && t->tests[i].test == LEASE_IF_HELD && truth.may_fail,
                      twophase_outlives_holder);
         all.may_hold &= truth.may_hold;
         all.may_fail |= truth.may_fail;

@@ -101,7 +101,7 @@ static void on_lost(struct group *g, uint32_t who, uint64_t what, const char *wh
     group_after(g, RETRY_US, (struct event){.run = on_timer, .a = who, .b = what});
 }
 
-static void on_received(struct group *g, uint32_t who, uint64_t what, struct wire_text data)
+static void on_received(struct group *g, uint32_t who, uint64_t what, struct bytes data)
 {
     struct movers *m = g->movers;
     struct mover_process *p = &m->all[who];
@@ -116,7 +116,7 @@ static void on_received(struct group *g, uint32_t who, uint64_t what, struct wir
         on_lost(g, who, what, "");
         return;
     }
-    if (!group_report_decode(bytes_of(reply.content.data, reply.content.size), &report)) {
+    if (!group_report_decode(reply.content, &report)) {
         world_fail(&g->world, "codec", "a report can't be decoded");
     }
     if (g->world.tracing) {
@@ -151,7 +151,7 @@ static uint64_t send_request(struct group *g, uint32_t who, struct cell *c,
     request.id = text_of_string("1");
     m->line.size = 0;
     wire_print_request(&m->line, &request);
-    tcp_send(g, connection, (struct wire_text){m->line.data, m->line.size}, late_us);
+    tcp_send(g, connection, (struct bytes){.chars = m->line.data, .size = m->line.size}, late_us);
     return connection;
 }
 
@@ -189,9 +189,9 @@ static void send_order(struct group *g, uint32_t who, const struct mover_action 
     p->method = group_is_query(action->order.step) ? OP_GROUP_QUERY : OP_GROUP_ORDER;
     const struct wire_request request = {.method = p->method,
                                          .has_content = true,
-                                         .content = {(const char *)m->order, w.size},
-                                         .if_generation = WIRE_ANY,
-                                         .if_instance = WIRE_ANY};
+                                         .content = bytes_of(m->order, w.size),
+                                         .if_generation = LEASE_ANY,
+                                         .if_instance = LEASE_ANY};
     const bool may_be_late = p->method == OP_GROUP_ORDER;
     const bool undoes = action->order.step == GROUP_THAW || action->order.step == GROUP_DROP;
     uint64_t late_us =

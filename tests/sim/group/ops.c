@@ -31,8 +31,8 @@ struct op *op_new(struct user *u, struct seat *seat, const char *what, struct no
                           (int)(hurried ? draw_between(g, 1, SHORT_MS_MAX)
                                         : draw_between(g, TIMEOUT_MS_MIN, TIMEOUT_MS_MAX)),
                       .settled = g->settled && (seat == NULL || seat->settled),
-                      .if_generation = WIRE_ANY,
-                      .if_instance = WIRE_ANY};
+                      .if_generation = LEASE_ANY,
+                      .if_instance = LEASE_ANY};
     snprintf(op->content, sizeof op->content, "w%" PRIu64 ".", op->id);
     op->contends = g->world.now_us < all->storm_until_us;
     for (uint32_t i = 0; i < g->plan.users; i++) {
@@ -71,11 +71,11 @@ static bool has_failed(const struct op *op)
 static void check_conditions(const struct op *op, const struct node *n)
 {
     const struct lease_stat *old = &node_now(n)->stat;
-    if (n == op->node && op->if_generation != WIRE_ANY &&
+    if (n == op->node && op->if_generation != LEASE_ANY &&
         old->content_generation != op->if_generation) {
         op_fail(op, "condition", "overwrites a different generation");
     }
-    if (op->if_instance != WIRE_ANY && old->instance != op->if_instance) {
+    if (op->if_instance != LEASE_ANY && old->instance != op->if_instance) {
         op_fail(op, "condition", "writes a different instance");
     }
     if (op->guard != NULL && !node_was_held(op->guard, op->token, WORLD_NEVER)) {

@@ -101,14 +101,14 @@ static void commit(struct measurement *m, struct user *u)
                                             .name = text_of_string(names[found]),
                                             .has_content = true,
                                             .content = text_of_string("sixteen bytes..."),
-                                            .if_generation = WIRE_ANY,
-                                            .if_instance = WIRE_ANY};
+                                            .if_generation = LEASE_ANY,
+                                            .if_instance = LEASE_ANY};
         const struct bytes top = bytes_of_string(strrchr(names[found], '/') + 1);
         found += group_default_cell(cells_map(g), top)->id == g->cells[found % m->cells].id;
     }
     const struct wire_request request = {.method = OP_NODE_TXN,
-                                         .if_generation = WIRE_ANY,
-                                         .if_instance = WIRE_ANY,
+                                         .if_generation = LEASE_ANY,
+                                         .if_instance = LEASE_ANY,
                                          .then = puts,
                                          .then_count = count};
     m->begun_us = g->world.now_us;

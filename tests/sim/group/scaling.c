@@ -79,8 +79,8 @@ static void write_next(struct user *u)
                                      .name = text_of_string(name),
                                      .has_content = true,
                                      .content = text_of_string("sixteen bytes..."),
-                                     .if_generation = WIRE_ANY,
-                                     .if_instance = WIRE_ANY};
+                                     .if_generation = LEASE_ANY,
+                                     .if_instance = LEASE_ANY};
     const enum lockd_rc rc = engine_call(u->engine, user_now_ms(u), u->seats[0].session, &put,
                                          LOCKD_FOR_EVER, on_written, u);
     assert(rc == LOCKD_OK);

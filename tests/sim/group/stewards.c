@@ -57,7 +57,7 @@ static void on_answer(struct world *w, const struct event *event)
     free(x);
 }
 
-static void on_received(struct group *g, uint32_t who, uint64_t what, struct wire_text data)
+static void on_received(struct group *g, uint32_t who, uint64_t what, struct bytes data)
 {
     (void)who;
     struct stewards *all = g->stewards;
@@ -73,7 +73,7 @@ static void on_received(struct group *g, uint32_t who, uint64_t what, struct wir
         *x = *call;
         x->size = reply.error == WIRE_OK ? reply.content.size : 0;
         if (x->size > 0) {
-            memcpy(x->content, reply.content.data, x->size);
+            memcpy(x->content, reply.content.chars, x->size);
         }
         world_at(&call->host->cell->world, g->world.now_us,
                  (struct event){.run = on_answer, .data = x});
@@ -124,9 +124,9 @@ static void send_call(void *context, const struct steward_call *call)
         .method = call->method,
         .id = text_of_string("1"),
         .has_content = true,
-        .content = {(const char *)call->order.data, call->order.size},
-        .if_generation = WIRE_ANY,
-        .if_instance = WIRE_ANY};
+        .content = call->order,
+        .if_generation = LEASE_ANY,
+        .if_instance = LEASE_ANY};
     struct exchange *x = sim_allocate(sizeof *x);
     *x = (struct exchange){
         .host = h, .run_id = h->run_id, .number = call->number, .method = call->method};
@@ -135,7 +135,7 @@ static void send_call(void *context, const struct steward_call *call)
     wire_print_request(&all->line, &request);
     const bool is_late =
         g->plan.link_faults && !g->world.healed && chance_percent(&all->chance, LATE_PERCENT);
-    tcp_send(g, x->connection, (struct wire_text){all->line.data, all->line.size},
+    tcp_send(g, x->connection, (struct bytes){.chars = all->line.data, .size = all->line.size},
              is_late ? rng_below(&all->chance, LATE_US_MAX) : 0);
     group_after(g, relays_lose(to, h->cell) ? 0 : STEWARD_ANSWER_MS * WORLD_MS,
                 (struct event){.run = on_hang_up, .data = x});

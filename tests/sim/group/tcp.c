@@ -84,13 +84,13 @@ static bool is_blocked(struct world *w, const struct connection *c, const struct
 }
 
 static void trace_line(struct group *g, const struct connection *c, const char *what,
-                       struct wire_text line)
+                       struct bytes line)
 {
     static const char version[] = "{\"jsonrpc\":\"2.0\",";
     const size_t size = line.size - (sizeof version - 1);
     world_trace(&g->world, c->client->actor + c->who, what, "%c%u  %.*s", c->cell->world.letter,
                 c->replica->index + 1, (int)(size < TRACED_MAX ? size : TRACED_MAX),
-                line.data + sizeof version - 1);
+                line.chars + sizeof version - 1);
 }
 
 /* ----------------------------------------------------------- to the client */
@@ -123,7 +123,7 @@ static void on_down(struct world *w, const struct event *event)
     if (!c->client_closed && event->b > from &&
         !is_blocked(w, c, event, /* to_client= */ true)) {
         c->down.taken = event->b;
-        const struct wire_text data = {c->down.bytes.data + from, event->b - from};
+        const struct bytes data = {.chars = c->down.bytes.data + from, .size = event->b - from};
         if (c->is_link) {
             forwarding_link_received(c->forwarding, data);
         } else {
@@ -143,7 +143,7 @@ static void send_down(struct group *g, struct connection *c, size_t from)
     }
     if (g->world.tracing) {
         trace_line(g, c, c->broken ? "loses" : "gets",
-                   (struct wire_text){b->data + from, b->size - from - 1});
+                   (struct bytes){.chars = b->data + from, .size = b->size - from - 1});
     }
     if (!c->broken) {
         const uint64_t late_us =
@@ -186,7 +186,7 @@ void tcp_reply(struct world *w, struct replica *r, const struct service_reply *r
     const size_t from = c->down.bytes.size;
     struct wire_reply wire;
     gateway_reply(gateway_of(c), reply, c->client->principal, &wire);
-    wire.id = (struct wire_text){c->unanswered[at].id, c->unanswered[at].size};
+    wire.id = (struct bytes){.chars = c->unanswered[at].id, .size = c->unanswered[at].size};
     forwarding_adapt_reply(c->forwarding, &wire);
     wire_print_reply(&c->down.bytes, &wire);
     c->unanswered[at] = c->unanswered[--c->unanswered_count];
@@ -206,7 +206,7 @@ void tcp_event(struct world *w, struct replica *r, const struct service_event *e
 
 /* ---------------------------------------------------------- to the replica */
 
-static void pass_line(struct group *g, struct connection *c, struct wire_text line)
+static void pass_line(struct group *g, struct connection *c, struct bytes line)
 {
     struct tcp *t = g->tcp;
     struct wire_request wire;
@@ -222,7 +222,7 @@ static void pass_line(struct group *g, struct connection *c, struct wire_text li
     struct unanswered *u = &c->unanswered[c->unanswered_count++];
     u->tag = ++t->last_tag;
     u->size = wire.id.size;
-    memcpy(u->id, wire.id.data, wire.id.size);
+    memcpy(u->id, wire.id.chars, wire.id.size);
     struct service_request request;
     gateway_request(gateway_of(c), &wire, c->number, u->tag, c->client->principal, &request);
     replica_request(&c->cell->world, c->replica, &request);
@@ -251,13 +251,13 @@ static void on_up(struct world *w, const struct event *event)
             const char *end = memchr(from, '\n', event->b - c->up.taken);
             const size_t size = (size_t)(end - from);
             const enum forwarding_verdict verdict =
-                forwarding_take(c->forwarding, (struct wire_text){from, size + 1});
+                forwarding_take(c->forwarding, (struct bytes){.chars = from, .size = size + 1});
             if (verdict == FORWARDING_NOT_YET) {
                 return;
             }
             c->up.taken += size + 1;
             if (verdict == FORWARDING_FOR_SERVICE) {
-                pass_line(g, c, (struct wire_text){from, size});
+                pass_line(g, c, (struct bytes){.chars = from, .size = size});
             }
         }
     }
@@ -272,18 +272,18 @@ static uint64_t after_work_us(struct group *g, const struct connection *c, uint6
     return *busy_until_us;
 }
 
-void tcp_send(struct group *g, uint64_t connection, struct wire_text data, uint64_t late_us)
+void tcp_send(struct group *g, uint64_t connection, struct bytes data, uint64_t late_us)
 {
     struct connection *c = connection_at(g, connection);
     const size_t from = c->up.bytes.size;
-    wire_append(&c->up.bytes, data.data, data.size);
-    for (const char *end = data.data;
-         (end = memchr(end, '\n', data.size - (size_t)(end - data.data))) != NULL;) {
+    wire_append(&c->up.bytes, data.chars, data.size);
+    for (const char *end = data.chars;
+         (end = memchr(end, '\n', data.size - (size_t)(end - data.chars))) != NULL;) {
         end++;
         const uint64_t at_us = arrival_us(g, &c->up, late_us);
         world_at(&c->cell->world, g->plan.request_us == 0 ? at_us : after_work_us(g, c, at_us),
                  (struct event){
-                     .run = on_up, .a = connection, .b = from + (size_t)(end - data.data)});
+                     .run = on_up, .a = connection, .b = from + (size_t)(end - data.chars)});
     }
 }
 
@@ -394,7 +394,7 @@ static uint64_t dial_link(struct world *w, uint64_t client, uint32_t master)
         /* is_bound= */ false, c->forwarding);
 }
 
-static void relay_up(struct world *w, uint64_t link, struct wire_text line)
+static void relay_up(struct world *w, uint64_t link, struct bytes line)
 {
     tcp_send(group_of(w), link, line, /* late_us= */ 0);
 }
@@ -404,11 +404,11 @@ static void hang_up(struct world *w, uint64_t link)
     tcp_close(group_of(w), link);
 }
 
-static void relay_down(struct world *w, uint64_t connection, struct wire_text line)
+static void relay_down(struct world *w, uint64_t connection, struct bytes line)
 {
     struct connection *c = connection_at(group_of(w), connection);
     const size_t from = c->down.bytes.size;
-    wire_append(&c->down.bytes, line.data, line.size);
+    wire_append(&c->down.bytes, line.chars, line.size);
     send_down(group_of(w), c, from);
 }
 

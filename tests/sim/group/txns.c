@@ -57,7 +57,7 @@ static struct txn_test any_holding(const struct txn *t)
         const struct hold *h = &seat->holds[i];
         if (h->lock != NULL && h->exclusive && engine_lock_held(h->lock) &&
             draw_percent(g, 70)) {
-            return (struct txn_test){.test = WIRE_IF_HELD,
+            return (struct txn_test){.test = LEASE_IF_HELD,
                                      .node = h->node,
                                      .number = engine_lock_token(h->lock),
                                      .by_session = draw_percent(g, 50)};
@@ -69,7 +69,7 @@ static struct txn_test any_holding(const struct txn *t)
     if (h == NULL || h->mode != LEASE_EXCLUSIVE) {
         return (struct txn_test){.node = NULL};
     }
-    return (struct txn_test){.test = WIRE_IF_HELD, .node = n, .number = h->token};
+    return (struct txn_test){.test = LEASE_IF_HELD, .node = n, .number = h->token};
 }
 
 void txn_add_lock(struct txn *t)
@@ -173,25 +173,25 @@ struct names {
     uint32_t count;
 };
 
-static struct wire_text name_of(const struct txn *t, const struct node *n, struct names *names)
+static struct bytes name_of(const struct txn *t, const struct node *n, struct names *names)
 {
     return user_name(t->op->user, n, names->all[names->count++]);
 }
 
-static struct wire_guard guard_of(const struct txn *t, const struct txn_test *test,
+static struct lease_guard guard_of(const struct txn *t, const struct txn_test *test,
                                   struct names *names)
 {
-    if (test->node == NULL || test->test != WIRE_IF_HELD) {
-        return (struct wire_guard){.token = 0};
+    if (test->node == NULL || test->test != LEASE_IF_HELD) {
+        return (struct lease_guard){.token = 0};
     }
-    return (struct wire_guard){.name = name_of(t, test->node, names),
-                               .mode = test->by_session ? WIRE_MODE_NONE : WIRE_EXCLUSIVE,
+    return (struct lease_guard){.path = name_of(t, test->node, names),
+                               .mode = test->by_session ? LEASE_MODE_NONE : LEASE_EXCLUSIVE,
                                .token = test->by_session ? 0 : test->number};
 }
 
 /* Returns a nonexistent name that only carries the call's id.  The name is under the
  * transaction's first top-level name. */
-static struct wire_text id_name_of(const struct txn *t, struct names *names)
+static struct bytes id_name_of(const struct txn *t, struct names *names)
 {
     const struct user *u = t->op->user;
     char *name = names->all[names->count++];
@@ -220,16 +220,16 @@ static void fill_list(const struct txn *t, struct txn_list *list, struct names *
             .name = s->node == NULL ? id_name_of(t, names) : name_of(t, s->node, names),
             .has_content = s->content[0] != '\0',
             .content = text_of_string(s->content),
-            .kind = s->directory                  ? WIRE_DIRECTORY
-                    : s->method == OP_NODE_CREATE ? WIRE_FILE
-                                                  : WIRE_KIND_NONE,
+            .kind = s->directory                  ? LEASE_DIRECTORY
+                    : s->method == OP_NODE_CREATE ? LEASE_FILE
+                                                  : LEASE_KIND_NONE,
             .guard = guard_of(t, &s->guard, names),
             .handle = (uintptr_t)t->op->hold, /* The owner of a delete. */
             .ttl_ms = s->ttl_ms,
             .sequential = s->numbered,
             .parents = s->parents,
-            .if_generation = s->conditional ? s->if_generation : WIRE_ANY,
-            .if_instance = WIRE_ANY};
+            .if_generation = s->conditional ? s->if_generation : LEASE_ANY,
+            .if_instance = LEASE_ANY};
     }
 }
 
@@ -246,7 +246,7 @@ void txn_begin(struct txn *t)
 {
     static struct names names;
     static struct wire_request then[TXN_STEPS_MAX], otherwise[TXN_STEPS_MAX];
-    struct wire_condition conditions[TXN_TESTS_MAX];
+    struct lease_condition conditions[TXN_TESTS_MAX];
     struct op *op = t->op;
     names.count = 0;
     if (!has_content(&t->then) && !has_content(&t->otherwise)) {
@@ -255,20 +255,20 @@ void txn_begin(struct txn *t)
     }
     for (uint32_t i = 0; i < t->tests_count; i++) {
         const struct txn_test *test = &t->tests[i];
-        conditions[i] = (struct wire_condition){
+        conditions[i] = (struct lease_condition){
             .test = test->test,
             .number = test->number,
-            .content = {(const char *)test->content.data, test->content.size},
+            .content = test->content,
             .guard = guard_of(t, test, &names)};
-        if (test->test != WIRE_IF_HELD) {
-            conditions[i].name = name_of(t, test->node, &names);
+        if (test->test != LEASE_IF_HELD) {
+            conditions[i].path = name_of(t, test->node, &names);
         }
     }
     fill_list(t, &t->then, &names, then);
     fill_list(t, &t->otherwise, &names, otherwise);
     const struct wire_request request = {.method = OP_NODE_TXN,
-                                         .if_generation = WIRE_ANY,
-                                         .if_instance = WIRE_ANY,
+                                         .if_generation = LEASE_ANY,
+                                         .if_instance = LEASE_ANY,
                                          .conditions = conditions,
                                          .conditions_count = t->tests_count,
                                          .then = then,
@@ -333,18 +333,18 @@ static void add_any_test(struct txn *t)
     const bool wrong = draw_percent(g, 20);
     const uint64_t kind = draw_below(g, 6);
     if (kind < 2 && strstr(test.node->path, "lock") != NULL) {
-        test.test = test.node->locked != wrong ? WIRE_IF_LOCKED : WIRE_IF_FREE;
+        test.test = test.node->locked != wrong ? LEASE_IF_LOCKED : LEASE_IF_FREE;
     } else if (kind < 3) {
-        test.test = WIRE_IF_GENERATION;
+        test.test = LEASE_IF_GENERATION;
         test.number = v->stat.content_generation + wrong;
     } else if (kind < 4 && v->exists) {
-        test.test = WIRE_IF_INSTANCE;
+        test.test = LEASE_IF_INSTANCE;
         test.number = v->stat.instance + wrong;
     } else if (kind < 5 && v->exists) {
-        test.test = WIRE_IF_CONTENT;
+        test.test = LEASE_IF_CONTENT;
         test.content = wrong ? bytes_of_string("other") : v->content;
     } else {
-        test.test = v->exists != wrong ? WIRE_IF_EXISTS : WIRE_IF_MISSING;
+        test.test = v->exists != wrong ? LEASE_IF_EXISTS : LEASE_IF_MISSING;
     }
     txn_add_test(t, test);
 }
@@ -374,7 +374,7 @@ static void add_ephemeral(struct txn *t)
 {
     struct node *n = files_node(t->op->user->group, "ephemeral");
     n = node_now(n)->exists ? n : files_node(t->op->user->group, "ephemeral");
-    txn_add_test(t, (struct txn_test){.test = WIRE_IF_EXISTS, .node = n});
+    txn_add_test(t, (struct txn_test){.test = LEASE_IF_EXISTS, .node = n});
     txn_add_step(t, &t->then, draw_percent(t->op->user->group, 50) ? OP_NODE_PUT : OP_NODE_GET,
                  n);
 }

@@ -22,11 +22,11 @@ enum { TXN_TESTS_MAX = 8, TXN_STEPS_MAX = 8, TXN_PARENTS_MAX = 2 };
 
 /* A condition of a transaction, or the guard of one of its operations. */
 struct txn_test {
-    enum wire_test test;
+    enum lease_test test;
     struct node *node;    /* NULL for an operation without a guard. */
     uint64_t number;      /* A generation, an instance or a token. */
     struct bytes content; /* Borrowed from a version. */
-    /* For WIRE_IF_HELD: the request names no token, and so refers to the session's own lock. */
+    /* For LEASE_IF_HELD: the request names no token, and so refers to the session's own lock. */
     bool by_session;
 };
 

@@ -28,7 +28,7 @@ static struct engine *engine_at(const struct user *u, uint64_t at)
     return at == 0 ? u->engine : engine_subengine(u->engine, (uint32_t)at - 1);
 }
 
-struct wire_text user_name(const struct user *u, const struct node *n, char name[NAME_SIZE])
+struct bytes user_name(const struct user *u, const struct node *n, char name[NAME_SIZE])
 {
     snprintf(name, NAME_SIZE, "/ls/%s/%s", u->prefix, n->path);
     return text_of_string(name);
@@ -66,13 +66,13 @@ static void on_connected(struct group *g, uint32_t who, uint64_t what)
     user_settle(u);
 }
 
-static void on_received(struct group *g, uint32_t who, uint64_t what, struct wire_text data)
+static void on_received(struct group *g, uint32_t who, uint64_t what, struct bytes data)
 {
     struct user *u = &g->users->all[who];
     if (!g->world.healed && chance_ppm(&g->world.chance, g->plan.starve_ppm)) {
         starve_begin((uint32_t)draw_between(g, 1, STARVED_AT_MAX));
     }
-    engine_received(engine_at(u, what), user_now_ms(u), u->uplinks[what].number, data.data,
+    engine_received(engine_at(u, what), user_now_ms(u), u->uplinks[what].number, data.chars,
                     data.size);
     (void)starve_end();
     user_settle(u);

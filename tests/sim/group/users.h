@@ -157,7 +157,7 @@ struct op {
     bool unordered;
     bool cancelled;                      /* The program has cancelled the acquire. */
     bool contends;                       /* The call may have to wait for transactions. */
-    uint64_t if_generation, if_instance; /* The write's conditions, or WIRE_ANY. */
+    uint64_t if_generation, if_instance; /* The write's conditions, or LEASE_ANY. */
     struct node *guard;
     uint64_t token; /* The token of the guard, or of a sequencer that is checked. */
     /* For a sequential read: the newest version that the process had received. */
@@ -232,7 +232,7 @@ void user_cut(struct group *g, uint32_t user, uint32_t cell, uint64_t for_us);
 void user_settle(struct user *u);
 
 /* Writes a node's full name, as this client spells it, into `name`, and returns it. */
-struct wire_text user_name(const struct user *u, const struct node *n, char name[NAME_SIZE]);
+struct bytes user_name(const struct user *u, const struct node *n, char name[NAME_SIZE]);
 
 /* Returns the ledger's node for a full name. */
 struct node *user_node(const struct user *u, const char *name);

@@ -33,11 +33,11 @@ ssize_t getrandom(void *buffer, size_t size, unsigned flags)
 /* ----------------------------------------------------------------------- up */
 
 /* Returns "path" of "/ls/CELL/path", and "" for the root. */
-static struct bytes path_of(struct world *w, struct wire_text name)
+static struct bytes path_of(struct world *w, struct bytes name)
 {
-    const char *slash = name.size > 4 ? memchr(name.data + 4, '/', name.size - 4) : NULL;
-    const size_t skipped = slash == NULL ? name.size : (size_t)(slash - name.data) + 1;
-    return audit_keep(w, bytes_of(name.data + skipped, name.size - skipped));
+    const char *slash = name.size > 4 ? memchr(name.chars + 4, '/', name.size - 4) : NULL;
+    const size_t skipped = slash == NULL ? name.size : (size_t)(slash - name.chars) + 1;
+    return audit_keep(w, bytes_of(name.chars + skipped, name.size - skipped));
 }
 
 static void add_watches(struct world *w, struct agent_link *c, struct pending_request *q,
@@ -52,7 +52,7 @@ static void add_watches(struct world *w, struct agent_link *c, struct pending_re
             world_trace(w, c->replica + 1U, "watch",
                         "<- agent %u  %" PRIu64 " %.*s  scope %d, kinds %x, from %" PRIu64
                         ", instance %" PRIu64,
-                        c->agent, watch->watch, (int)watch->name.size, watch->name.data,
+                        c->agent, watch->watch, (int)watch->name.size, watch->name.chars,
                         (int)watch->scope, (unsigned)watch->watched, watch->from,
                         watch->if_instance);
         }
@@ -98,13 +98,13 @@ static void step_request(struct world *w, struct replica *r, uint64_t link,
                                  .arrived_while_paused = wire->method == OP_SESSION_KEEPALIVE &&
                                                          r->resumed_us == w->now_us,
                                  .id_size = wire->id.size};
-    memcpy(q->id, wire->id.data, wire->id.size);
+    memcpy(q->id, wire->id.chars, wire->id.size);
     note_request(w, c, q, wire);
     if (w->tracing) {
         world_trace(w, r->index + 1U, "asked",
                     "<- agent %u  %s %.*s  session %016" PRIx64 " request %" PRIu64, c->agent,
                     operation_name(wire->method), (int)wire->name.size,
-                    wire->name.size == 0 ? "" : wire->name.data, q->session, q->request);
+                    wire->name.size == 0 ? "" : wire->name.chars, q->session, q->request);
     }
     struct service_request request;
     gateway_request(l->gateways[c->replica], wire, link, q->tag, agent_principal(w, c->agent),
@@ -150,9 +150,9 @@ static void step_lines(struct world *w, struct replica *r, uint64_t link, size_t
         if (newline == NULL || r->run_id != run_id || c->replica_closed) {
             return;
         }
-        const struct wire_text line = {.data = from, .size = (size_t)(newline - from)};
+        const struct bytes line = {.chars = from, .size = (size_t)(newline - from)};
         const enum forwarding_verdict verdict =
-            forwarding_take(c->forwarding, (struct wire_text){from, line.size + 1});
+            forwarding_take(c->forwarding, (struct bytes){.chars = from, .size = line.size + 1});
         if (verdict == FORWARDING_NOT_YET) {
             return;
         }
@@ -164,7 +164,7 @@ static void step_lines(struct world *w, struct replica *r, uint64_t link, size_t
         struct wire_refusal refusal;
         if (!wire_parse_request(&w->links->memory, line, &request, &refusal)) {
             world_fail(w, "codec", "a client's line is refused: %s (%.*s)", refusal.detail,
-                       (int)(line.size > 200 ? 200 : line.size), line.data);
+                       (int)(line.size > 200 ? 200 : line.size), line.chars);
         }
         if (!odd_answer(w, link, &request) && is_admitted(w, r, link, &request, line.size)) {
             step_request(w, r, link, &request);
@@ -296,7 +296,7 @@ void links_reply(struct world *w, struct replica *r, const struct service_reply 
     l->buffer.size = 0;
     struct wire_reply wire;
     gateway_reply(l->gateways[r->index], reply, agent_principal(w, c->agent), &wire);
-    wire.id = (struct wire_text){.data = q.id, .size = q.id_size};
+    wire.id = (struct bytes){.chars = q.id, .size = q.id_size};
     forwarding_adapt_reply(c->forwarding, &wire);
     wire_print_reply(&l->buffer, &wire);
     if (!link_hold_reply(w, reply->client, reply->cached)) {

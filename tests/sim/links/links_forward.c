@@ -15,16 +15,16 @@ static uint64_t dial(struct world *w, uint64_t client, uint32_t master)
                      /* is_bound= */ false);
 }
 
-static void send_up(struct world *w, uint64_t link, struct wire_text line)
+static void send_up(struct world *w, uint64_t link, struct bytes line)
 {
-    link_send(w, link, line.data, line.size);
+    link_send(w, link, line.chars, line.size);
 }
 
-static void send_down(struct world *w, uint64_t link, struct wire_text line)
+static void send_down(struct world *w, uint64_t link, struct bytes line)
 {
     if (!link_at(w, link)->silent) {
         w->links->buffer.size = 0;
-        wire_append(&w->links->buffer, line.data, line.size);
+        wire_append(&w->links->buffer, line.chars, line.size);
         link_send_down(w, link);
     }
 }

@@ -412,7 +412,8 @@ static void deliver_to_follower(struct world *w, const struct event *event)
         return;
     }
     forwarding_link_received(
-        c->forwarding, (struct wire_text){c->down.data + c->down.taken, event->b - c->down.taken});
+        c->forwarding,
+        (struct bytes){.chars = c->down.data + c->down.taken, .size = event->b - c->down.taken});
     c->down.taken = event->b;
 }
 

@@ -35,7 +35,7 @@ void link_watches_add(struct world *w, struct link_watches *l, const struct wire
                                .content = watch->content,
                                .old = watch->old,
                                .from = watch->from};
-    if (watch->from != WIRE_ANY) {
+    if (watch->from != LEASE_ANY) {
         stream_begin(w, &new->stream, watch->from);
     }
 }

@@ -25,12 +25,12 @@ static bool needs_result(enum operation method)
            method == OP_SESSION_KEEPALIVE || method == OP_CELL_STATUS;
 }
 
-static void print_empty_result(struct wire_buffer *b, struct wire_text id)
+static void print_empty_result(struct wire_buffer *b, struct bytes id)
 {
     static const char head[] = "{\"jsonrpc\":\"2.0\",\"id\":";
     static const char tail[] = ",\"result\":{}}\n";
     wire_append(b, head, sizeof head - 1);
-    wire_append(b, id.data, id.size);
+    wire_append(b, id.chars, id.size);
     wire_append(b, tail, sizeof tail - 1);
 }
 

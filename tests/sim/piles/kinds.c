@@ -162,12 +162,12 @@ static void add_event(struct pile *pile, uint32_t item)
     put(pile->owner, name_of(pile, THE_NODE, 0), bytes_of(content, sizeof content));
 }
 
-static void watch(struct client *c, uint32_t item, struct bytes name, enum service_scope scope)
+static void watch(struct client *c, uint32_t item, struct bytes name, enum wire_scope scope)
 {
-    const struct service_watch added = {.watch = item + 1,
+    const struct wire_watch added = {.watch = item + 1,
                                         .name = name,
                                         .scope = scope,
-                                        .watched = SERVICE_WATCH_ALL,
+                                        .watched = WIRE_WATCHED_ALL,
                                         .from = LEASE_ANY,
                                         .if_instance = LEASE_ANY};
     client_send(
@@ -176,12 +176,12 @@ static void watch(struct client *c, uint32_t item, struct bytes name, enum servi
 
 static void add_watcher(struct pile *pile, uint32_t item)
 {
-    watch(client_of(pile, item), item, directory_of(pile), SERVICE_SCOPE_SUBTREE);
+    watch(client_of(pile, item), item, directory_of(pile), WIRE_SCOPE_SUBTREE);
 }
 
 static void add_watch(struct pile *pile, uint32_t item)
 {
-    watch(pile->owner, item, name_of(pile, item, 0), SERVICE_SCOPE_NODE);
+    watch(pile->owner, item, name_of(pile, item, 0), WIRE_SCOPE_NODE);
 }
 
 static void cache(struct client *c, uint32_t item)

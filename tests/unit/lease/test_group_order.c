@@ -13,8 +13,6 @@
 
 enum { ORDER_SIZE_MAX = 128 };
 
-#define TEXT(string) {(const uint8_t *)(string), sizeof(string) - 1}
-
 /* Each order with the fields that its encoding has after the step and the cell. */
 static const struct sample {
     struct group_order order;
@@ -23,22 +21,24 @@ static const struct sample {
     struct bytes name, data;
 } samples[] = {
     {{.step = GROUP_MAPS, .maps.next = true}, .amount = 1},
-    {{.step = GROUP_NAMES, .names.after = TEXT("web")}, .name = TEXT("web")},
+    {{.step = GROUP_NAMES, .names.after = BYTES_LITERAL("web")}, .name = BYTES_LITERAL("web")},
     {{.step = GROUP_NAMES, .names.instances = true}, .amount = 1},
     {{.step = GROUP_READ, .migration = 2, .read.index = 3}, .number = 2, .amount = 3},
     {{.step = GROUP_SEAL,
-      .seal = {.map = TEXT("map"), .nonce = 2, .known_epoch = 3, .lost_cell = 4, .orphans = 1}},
-     .peer = 4, .number = 2, .amount = 3, .flags = 1, .data = TEXT("map")},
-    {{.step = GROUP_ASSIGN, .assign = {.seal = 2, .entries = TEXT("list"), .restored = true}},
-     .number = 2, .amount = 1, .data = TEXT("list")},
+      .seal = {.map = BYTES_LITERAL("map"), .nonce = 2, .known_epoch = 3, .lost_cell = 4,
+               .orphans = 1}},
+     .peer = 4, .number = 2, .amount = 3, .flags = 1, .data = BYTES_LITERAL("map")},
+    {{.step = GROUP_ASSIGN,
+      .assign = {.seal = 2, .entries = BYTES_LITERAL("list"), .restored = true}},
+     .number = 2, .amount = 1, .data = BYTES_LITERAL("list")},
     {{.step = GROUP_OPEN, .open = {.seal = 2, .revision_floor = 3, .adopt = 1}},
      .number = 2, .amount = 3, .flags = 1},
-    {{.step = GROUP_FREEZE, .name = TEXT("web"), .peer = 4, .freeze.duration_ms = 3},
-     .peer = 4, .amount = 3, .name = TEXT("web")},
+    {{.step = GROUP_FREEZE, .name = BYTES_LITERAL("web"), .peer = 4, .freeze.duration_ms = 3},
+     .peer = 4, .amount = 3, .name = BYTES_LITERAL("web")},
     {{.step = GROUP_EXPECT, .migration = 2, .ticket.secret = 6, .expect.epoch = 3},
      .number = 2, .amount = 3, .secret = 6},
-    {{.step = GROUP_PIECE, .ticket = {5, 6}, .piece = {.index = 3, .data = TEXT("bytes")}},
-     .amount = 3, .ticket = 5, .secret = 6, .data = TEXT("bytes")},
+    {{.step = GROUP_PIECE, .ticket = {5, 6}, .piece = {.index = 3, .data = BYTES_LITERAL("bytes")}},
+     .amount = 3, .ticket = 5, .secret = 6, .data = BYTES_LITERAL("bytes")},
     {{.step = GROUP_GIVE, .peer = 4, .migration = 2, .ticket = {5, 6}},
      .peer = 4, .number = 2, .ticket = 5, .secret = 6},
     {{.step = GROUP_DROP, .ticket = {5, 6}, .drop.even_if_full = true},

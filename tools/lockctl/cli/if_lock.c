@@ -11,9 +11,9 @@
 
 #include <stdlib.h>
 
-static bool is_sequencer(struct wire_text text, struct wire_text *ret_name)
+static bool is_sequencer(struct bytes text, struct bytes *ret_name)
 {
-    enum wire_mode mode;
+    enum lease_mode mode;
     uint64_t token;
     return wire_parse_sequencer(text, ret_name, &mode, &token) && token != 0;
 }
@@ -22,11 +22,11 @@ static bool is_sequencer(struct wire_text text, struct wire_text *ret_name)
 static char *find_sequencer(const char *lines, const char *name)
 {
     for (const char *at = lines; at != NULL && *at != 0; at += *at == '\n') {
-        const struct wire_text line = {.data = at, .size = strcspn(at, "\n")};
-        struct wire_text found;
+        const struct bytes line = {.chars = at, .size = strcspn(at, "\n")};
+        struct bytes found;
         if (is_sequencer(line, &found) &&
             text_equals(below_cell(found), below_cell(text_of(name)))) {
-            return strndup(line.data, line.size);
+            return strndup(line.chars, line.size);
         }
         at += line.size;
     }
@@ -36,7 +36,7 @@ static char *find_sequencer(const char *lines, const char *name)
 static bool take_if_lock(const struct option_input *in)
 {
     struct lockctl *ctl = in->ctl;
-    struct wire_text found;
+    struct bytes found;
     if (is_sequencer(text_of(in->argument), &found)) {
         ctl->if_held = in->argument;
         return true;

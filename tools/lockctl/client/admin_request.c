@@ -163,7 +163,7 @@ enum exit_code admin_request_refused(const struct admin_request *a,
     const struct lockctl *ctl = a->ctl;
     const struct wire_status *master = a->cell_status.master;
     char why[CELL_WHY_MAX];
-    snprintf(why, sizeof why, "%.*s", width(reply->message), reply->message.data);
+    snprintf(why, sizeof why, "%.*s", width(reply->message), reply->message.chars);
     const bool denied = reply->error == WIRE_DENIED && master != NULL;
     if (denied && health_is_withheld(master)) {
         print_error(ctl, /* name= */ NULL, "%s%s", why, identity_advice(ctl));
@@ -212,7 +212,7 @@ static bool is_ambiguous(const struct admin_request *a)
         if (ambiguous) {
             print_error(a->ctl, /* name= */ NULL,
                         "%s belongs to another cell, %.*s; give endpoints of one cell",
-                        cell_endpoint(a->cell, i), width(status->cell), status->cell.data);
+                        cell_endpoint(a->cell, i), width(status->cell), status->cell.chars);
         }
     }
     cell_status_free(&s);

@@ -41,7 +41,7 @@ struct cell {
     bool is_forbidden; /* By --only-given. */
     char detour[CELL_ADDRESS_MAX + 32];
     struct wire_memory memory; /* Of the last reply. */
-    struct wire_text line;     /* The last reply; points into a target. */
+    struct bytes line;     /* The last reply; points into a target. */
     cell_notified *notified;   /* NULL: notifications are dropped. */
     void *notified_context;
 };
@@ -49,7 +49,7 @@ struct cell {
 /* ---------------------------------------------------------------- endpoints */
 
 /* Returns its number; CELL_ENDPOINTS_MAX: it is malformed, or there are too many. */
-static size_t add_endpoint(struct cell *c, struct wire_text text)
+static size_t add_endpoint(struct cell *c, struct bytes text)
 {
     char address[CELL_ADDRESS_MAX] = "";
     if (text.size == 0 || address_read(text, address) != NULL) {
@@ -77,7 +77,7 @@ struct cell *cell_new(const struct lockctl *ctl, const char *endpoints, bool wit
     c->ctl = ctl;
     c->with_credential = with_credential;
     for (const char *at = endpoints; *at != 0; at += strspn(at, ",")) {
-        const struct wire_text text = {.data = at, .size = strcspn(at, ",")};
+        const struct bytes text = {.chars = at, .size = strcspn(at, ",")};
         (void)add_endpoint(c, address_trim(text));
         at += text.size;
     }
@@ -127,7 +127,7 @@ const char *cell_endpoint(const struct cell *c, size_t endpoint)
 }
 
 /* The client may have more rights at a local socket, so only the user may name one. */
-static size_t learn_endpoint(struct cell *c, struct wire_text address)
+static size_t learn_endpoint(struct cell *c, struct bytes address)
 {
     return c->ctl->only_given || address_is_local(address) ? CELL_ENDPOINTS_MAX
                                                            : add_endpoint(c, address);
@@ -181,9 +181,9 @@ bool cell_is_local(const struct cell *c)
 
 /* ------------------------------------------------------------------ requests */
 
-static struct wire_text content_of(const struct lockd_answer *answer)
+static struct bytes content_of(const struct lockd_answer *answer)
 {
-    return (struct wire_text){.data = answer->content, .size = answer->content_size};
+    return (struct bytes){.chars = answer->content, .size = answer->content_size};
 }
 
 static void on_notified(void *context, const struct lockd_answer *answer)
@@ -347,7 +347,7 @@ enum cell_outcome cell_end(struct cell *c, size_t endpoint, struct wire_reply *r
     if (t->rc != LOCKD_OK) {
         return t->rc == LOCKD_E_UNAVAILABLE ? CELL_NOT_SENT : CELL_LOST;
     }
-    c->line = (struct wire_text){.data = t->line.data, .size = t->line.size};
+    c->line = (struct bytes){.chars = t->line.data, .size = t->line.size};
     wire_memory_reset(&c->memory);
     return wire_parse_reply(&c->memory, t->method, c->line, ret_reply, t->trouble)
                ? CELL_ANSWERED
@@ -407,7 +407,7 @@ enum cell_outcome cell_call(struct cell *c, size_t endpoint, const struct wire_r
                : outcome;
 }
 
-struct wire_text cell_reply_line(const struct cell *c)
+struct bytes cell_reply_line(const struct cell *c)
 {
     return c->line;
 }

@@ -76,7 +76,7 @@ size_t cell_await(struct cell *c, uint64_t until_ms);
 enum cell_outcome cell_end(struct cell *c, size_t endpoint, struct wire_reply *ret_reply);
 
 /* The line that the last reply was parsed from, valid as long as the reply. */
-struct wire_text cell_reply_line(const struct cell *c);
+struct bytes cell_reply_line(const struct cell *c);
 
 /* Why the last request got no reply; empty: it got one.  For CELL_MASTER it begins with the
  * address that has failed. */

@@ -9,7 +9,7 @@
 
 #define IN_CONTACT "the master is in contact with it"
 
-struct wire_text cell_row_role(const struct cell_row *row)
+struct bytes cell_row_role(const struct cell_row *row)
 {
     const struct wire_status *status = row->status;
     const bool learner = row->member != NULL && row->member->learner;
@@ -41,7 +41,7 @@ static void list_endpoint(const struct cell_status *s, const struct cell *cell, 
                  view->trouble);
     } else if (cell_status_is_foreign(s->master, view->status)) {
         snprintf(row->trouble, sizeof row->trouble, "belongs to another cell, %.*s",
-                 width(view->status->cell), view->status->cell.data);
+                 width(view->status->cell), view->status->cell.chars);
     } else {
         row->status = view->status;
         row->replica = view->status->replica;
@@ -67,9 +67,9 @@ static bool has_row(const struct cell_row *rows, size_t count, const struct wire
 static void list_unreachable(const struct wire_status *master, const struct wire_member *member,
                              struct cell_row *row)
 {
-    const struct wire_text address = member->client.size > 0 ? member->client : member->peer;
+    const struct bytes address = member->client.size > 0 ? member->client : member->peer;
     *row = (struct cell_row){.replica = member->id, .member = member};
-    snprintf(row->endpoint, sizeof row->endpoint, "%.*s", width(address), address.data);
+    snprintf(row->endpoint, sizeof row->endpoint, "%.*s", width(address), address.chars);
     snprintf(row->trouble, sizeof row->trouble, "%s",
              health_is_withheld(master)                  ? "the master withholds its state"
              : cell_status_is_in_contact(master, member) ? IN_CONTACT

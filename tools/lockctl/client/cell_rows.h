@@ -25,6 +25,6 @@ size_t cell_rows_list(const struct cell_status *s, const struct cell *cell,
 
 /* The replica's role or, if it has no state or no vote yet, a word for that.  The row must have
  * a status. */
-struct wire_text cell_row_role(const struct cell_row *row);
+struct bytes cell_row_role(const struct cell_row *row);
 
 #endif

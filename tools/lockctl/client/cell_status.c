@@ -48,13 +48,13 @@ static bool store(struct view *view, const struct cell *cell, size_t endpoint,
         snprintf(view->trouble, sizeof view->trouble, "%s", cell_trouble(cell, endpoint));
         return false;
     }
-    const struct wire_text line = cell_reply_line(cell);
-    wire_append(&view->line, line.data, line.size);
+    const struct bytes line = cell_reply_line(cell);
+    wire_append(&view->line, line.chars, line.size);
     if (!wire_parse_reply(&view->memory, OP_CELL_STATUS, line, &reply, view->trouble)) {
         return false;
     }
     snprintf(view->trouble, sizeof view->trouble, "%.*s", width(reply.message),
-             reply.message.size > 0 ? reply.message.data : "");
+             reply.message.size > 0 ? reply.message.chars : "");
     view->status = reply.status;
     view->answered = reply.error == WIRE_OK;
     view->denied = reply.error == WIRE_DENIED;
@@ -72,9 +72,9 @@ static void explain_withheld(struct view *view, struct cell *cell, size_t endpoi
     const bool refused = cell_call(cell, endpoint, &request, clock_now_ms() + CELL_PATIENCE_MS,
                                    &reply) == CELL_ANSWERED &&
                          reply.message.size > 0;
-    const struct wire_text why =
+    const struct bytes why =
         refused ? reply.message : text_of("this client has not identified itself");
-    snprintf(view->trouble, sizeof view->trouble, "%.*s", width(why), why.data);
+    snprintf(view->trouble, sizeof view->trouble, "%.*s", width(why), why.chars);
 }
 
 void cell_status_find_master(struct cell *cell, uint64_t deadline_ms,
@@ -423,6 +423,6 @@ const struct wire_member *cell_status_member_at(const struct wire_status *master
 bool cell_status_denies_without_reason(const struct wire_status *status)
 {
     char version[sizeof "255.255.255"];
-    snprintf(version, sizeof version, "%.*s", width(status->version), status->version.data);
+    snprintf(version, sizeof version, "%.*s", width(status->version), status->version.chars);
     return strverscmp(version, "0.4.0") < 0;
 }

@@ -12,7 +12,7 @@ enum { HOPS_MAX = 4 }; /* Cells may name each other while the map changes. */
 static bool ask_master(struct admin_request *a, struct wire_request request,
                        uint64_t deadline_ms, struct wire_reply *ret_reply)
 {
-    request.if_generation = request.if_instance = WIRE_ANY;
+    request.if_generation = request.if_instance = LEASE_ANY;
     return a->cell_status.master != NULL &&
            cell_call(a->cell, CELL_MASTER, &request, deadline_ms, ret_reply) == CELL_ANSWERED;
 }
@@ -23,7 +23,7 @@ bool follow_read_map(struct admin_request *a, uint64_t deadline_ms, struct group
                                      .name = text_of("/ls/local/" GROUP_FILE)};
     struct wire_reply reply;
     return ask_master(a, get, deadline_ms, &reply) && reply.error == WIRE_OK &&
-           group_map_parse(bytes_of(reply.content.data, reply.content.size), ret_map);
+           group_map_parse(reply.content, ret_map);
 }
 
 /* Goes to a cell of the present cell's map.  False: the map can't be

@@ -80,22 +80,17 @@ void survey_free(struct survey *s)
 
 /* ---------------------------------------------------------------------- map */
 
-static struct bytes bytes_in(struct wire_text text)
-{
-    return bytes_of(text.data, text.size);
-}
-
 /* Returns 0 if the replica has yet to join its cell. */
 static uint64_t id_of(const struct wire_status *status)
 {
     uint64_t id;
-    return group_parse_number(bytes_in(status->cell_id), 16, &id) ? id : 0;
+    return group_parse_number(status->cell_id, 16, &id) ? id : 0;
 }
 
 static bool has_newer_map(const struct survey *s, const struct wire_status *status)
 {
     return status->group.size > 0 &&
-           (s->text.size == 0 || (bytes_equal(bytes_in(status->group), s->map.name) &&
+           (s->text.size == 0 || (bytes_equal(status->group, s->map.name) &&
                                   status->group_epoch > s->map.epoch));
 }
 
@@ -106,17 +101,17 @@ static enum cell_outcome read_map(struct cell *cell, size_t endpoint, uint64_t d
     const struct wire_request get = {.method = OP_NODE_GET,
                                      .name = text_of("/ls/local/" GROUP_FILE),
                                      .level = WIRE_STALE,
-                                     .if_generation = WIRE_ANY,
-                                     .if_instance = WIRE_ANY};
+                                     .if_generation = LEASE_ANY,
+                                     .if_instance = LEASE_ANY};
     return cell_call(cell, endpoint, &get, deadline_ms, ret_reply);
 }
 
 /* Returns false unless `text` is a valid map, and the newest so far. */
-static bool adopt_map(struct survey *s, struct wire_text text)
+static bool adopt_map(struct survey *s, struct bytes text)
 {
     struct wire_buffer copy = {.size = 0};
     struct group_map map;
-    wire_append(&copy, text.data, text.size);
+    wire_append(&copy, text.chars, text.size);
     if (copy.failed || !group_map_parse(bytes_of(copy.data, copy.size), &map) ||
         (s->text.size > 0 && map.epoch <= s->map.epoch)) {
         wire_buffer_free(&copy);
@@ -138,7 +133,7 @@ static void note_given(struct survey *s, const char *endpoint, const struct wire
     if (g == s->given + s->given_count) {
         s->given_count++;
         *g = (struct given){.id = id, .is_restored = status->group_restored};
-        snprintf(g->name, sizeof g->name, "%.*s", width(status->cell), status->cell.data);
+        snprintf(g->name, sizeof g->name, "%.*s", width(status->cell), status->cell.chars);
     }
     const size_t used = strlen(g->endpoints);
     if (used == 0 || strcmp(g->endpoints, endpoint) != 0) {
@@ -165,20 +160,20 @@ bool survey_find(struct survey *s, struct cell *cell, const struct cell_status *
         const struct view *view = &status->views[i];
         struct wire_reply reply;
         if (view->answered && has_newer_map(s, view->status)) {
-            const struct wire_text why =
+            const struct bytes why =
                 read_map(cell, i, deadline_ms, &reply) != CELL_ANSWERED
                     ? text_of(cell_trouble(cell, i))
                 : reply.error != WIRE_OK       ? reply.message
                 : !adopt_map(s, reply.content) ? text_of("it is malformed")
                                                : text_of("");
             snprintf(s->trouble, sizeof s->trouble, "%s: %.*s", cell_endpoint(cell, i), width(why),
-                     why.data);
+                     why.chars);
         }
     }
     for (size_t i = 0; s->text.size > 0 && i < status->count; i++) {
         const struct view *view = &status->views[i];
         if (view->answered && (i < cell_given_count(cell) || cell_is_relay(cell, i)) &&
-            bytes_equal(bytes_in(view->status->group), s->map.name)) {
+            bytes_equal(view->status->group, s->map.name)) {
             note_given(s, cell_endpoint(cell, i), view->status);
         }
     }
@@ -218,16 +213,16 @@ static void ask_acls(struct probe *p, size_t master)
     group_order_encode(&(struct group_order){.step = GROUP_LOOK, .cell = p->id}, &w);
     const struct wire_request query = {.method = OP_GROUP_QUERY,
                                        .has_content = true,
-                                       .content = {.data = (const char *)w.data, .size = w.size},
-                                       .if_generation = WIRE_ANY,
-                                       .if_instance = WIRE_ANY};
+                                       .content = bytes_of(w.data, w.size),
+                                       .if_generation = LEASE_ANY,
+                                       .if_instance = LEASE_ANY};
     struct wire_reply reply;
     struct group_report report;
     if (cell_call(p->cell, master, &query, p->deadline_ms, &reply) != CELL_ANSWERED) {
         return;
     }
     p->acls_denied = reply.error == WIRE_DENIED;
-    if (reply.error == WIRE_OK && group_report_decode(bytes_in(reply.content), &report) &&
+    if (reply.error == WIRE_OK && group_report_decode(reply.content, &report) &&
         report.verdict == GROUP_DONE) {
         p->judged->has_acls = true;
         p->judged->acls_digest = report.acls_digest;
@@ -245,11 +240,11 @@ static void ask_overview(struct probe *p, size_t master)
         reply.error != WIRE_OK) {
         return;
     }
-    const struct wire_text line = cell_reply_line(p->cell);
-    wire_append(&answer->line, line.data, line.size);
+    const struct bytes line = cell_reply_line(p->cell);
+    wire_append(&answer->line, line.chars, line.size);
     if (!answer->line.failed &&
         wire_parse_reply(&answer->memory, OP_CELL_OVERVIEW,
-                         (struct wire_text){.data = answer->line.data, .size = answer->line.size},
+                         (struct bytes){.chars = answer->line.data, .size = answer->line.size},
                          &reply, detail)) {
         answer->overview = reply.overview;
     }
@@ -287,7 +282,7 @@ static void *ask_cell(void *context)
     if (has_newer_map(p->survey, view->status) &&
         read_map(p->cell, endpoint, p->deadline_ms, &reply) == CELL_ANSWERED &&
         reply.error == WIRE_OK) {
-        wire_append(&p->newer_map, reply.content.data, reply.content.size);
+        wire_append(&p->newer_map, reply.content.chars, reply.content.size);
     }
     if (status->master != NULL && id_of(status->master) == p->id) {
         if (!p->acls_denied) {
@@ -310,7 +305,7 @@ static void add_cell(struct survey *s, struct survey_sample *sample, const struc
     const uint32_t i = sample->group.count++;
     struct probe *p = &s->probes[i];
     const struct bytes endpoints =
-        given != NULL ? bytes_in(text_of(given->endpoints)) : cell->endpoints;
+        given != NULL ? text_of(given->endpoints) : cell->endpoints;
     if (p->id != cell->id || !group_is_word(endpoints, p->endpoints)) {
         cell_free(p->cell);
         *p = (struct probe){.id = cell->id, .survey = s};
@@ -350,7 +345,7 @@ static void add_cells(struct survey *s, struct survey_sample *sample)
     for (uint32_t i = 0; i < s->given_count; i++) {
         const struct given *g = &s->given[i];
         if (!used[i]) {
-            add_cell(s, sample, &(struct group_cell){bytes_in(text_of(g->name)), .id = g->id}, g);
+            add_cell(s, sample, &(struct group_cell){text_of(g->name), .id = g->id}, g);
         }
     }
 }
@@ -386,7 +381,7 @@ struct survey_sample *survey_take(struct survey *s, uint64_t deadline_ms)
         }
     }
     for (struct probe *p = s->probes; p < s->probes + count; p++) {
-        const struct wire_text text = {.data = p->newer_map.data, .size = p->newer_map.size};
+        const struct bytes text = {.chars = p->newer_map.data, .size = p->newer_map.size};
         if (text.size > 0 && adopt_map(s, text)) {
             sample->is_outdated = true;
         }

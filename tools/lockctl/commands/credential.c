@@ -367,7 +367,7 @@ const struct command credential_command = {
 static enum exit_code ask(struct admin_request *a)
 {
     struct wire_request request = {
-        .method = OP_CLIENT_IDENTIFY, .if_generation = WIRE_ANY, .if_instance = WIRE_ANY};
+        .method = OP_CLIENT_IDENTIFY, .if_generation = LEASE_ANY, .if_instance = LEASE_ANY};
     struct wire_reply reply;
     /* A follower may not know a new credential yet, but a local socket has its own principal. */
     const bool local = cell_is_local(a->cell) &&
@@ -383,12 +383,12 @@ static enum exit_code ask(struct admin_request *a)
     }
     if (a->ctl->output == OUTPUT_JSON) {
         printf("{\"principal\":\"%.*s\",\"identity\":\"%.*s\"%s}\n", width(reply.principal),
-               reply.principal.data, width(reply.identity), reply.identity.data,
+               reply.principal.chars, width(reply.identity), reply.identity.chars,
                reply.is_operator ? ",\"operator\":true" : "");
     } else {
-        printf("%.*s\n", width(reply.principal), reply.principal.data);
+        printf("%.*s\n", width(reply.principal), reply.principal.chars);
         print_verbose(a->ctl, /* name= */ NULL, "because of the %.*s%s", width(reply.identity),
-                      reply.identity.data, reply.is_operator ? "; an operator" : "");
+                      reply.identity.chars, reply.is_operator ? "; an operator" : "");
     }
     return EXIT_DONE;
 }

@@ -73,8 +73,8 @@ static enum exit_code show_cell(struct admin_request *a, uint64_t confirm_ms)
     if (a->ctl->output == OUTPUT_JSON) {
         json_t *object = cell_json(&health, a->cell_status.master);
         if (status != NULL) {
-            set_bytes(object, "cell", status->cell.data, status->cell.size);
-            set_bytes(object, "group", status->group.data, status->group.size);
+            set_bytes(object, "cell", status->cell.chars, status->cell.size);
+            set_bytes(object, "group", status->group.chars, status->group.size);
             set_number(object, "epoch", status->group_epoch);
         }
         print_line(object);
@@ -83,8 +83,8 @@ static enum exit_code show_cell(struct admin_request *a, uint64_t confirm_ms)
         if (status != NULL) {
             printf("group %.*s, epoch %" PRIu64 ": this verdict covers only the cell %.*s; for all "
                    "cells: lockctl health --group\n",
-                   width(status->group), status->group.data, status->group_epoch,
-                   width(status->cell), status->cell.data);
+                   width(status->group), status->group.chars, status->group_epoch,
+                   width(status->cell), status->cell.chars);
         }
     }
     const enum exit_code code = exit_code_of(&health);

@@ -49,8 +49,8 @@ static struct wire_request request_of(enum operation method, uint64_t id, const 
     return (struct wire_request){.method = method,
                                  .replica = id,
                                  .address = text_of(address),
-                                 .if_generation = WIRE_ANY,
-                                 .if_instance = WIRE_ANY};
+                                 .if_generation = LEASE_ANY,
+                                 .if_instance = LEASE_ANY};
 }
 
 /* ----------------------------------------------------------------------- list */
@@ -58,13 +58,13 @@ static struct wire_request request_of(enum operation method, uint64_t id, const 
 static void print_member_json(const struct wire_member *m)
 {
     json_t *object =
-        json_pack("{s:I, s:s%, s:b, s:b}", "id", (json_int_t)m->id, "peer", m->peer.data,
+        json_pack("{s:I, s:s%, s:b, s:b}", "id", (json_int_t)m->id, "peer", m->peer.chars,
                   m->peer.size, "learner", m->learner, "heard", m->heard);
     if (m->read_replica) {
         json_object_set_new(object, "read_replica", json_true());
     }
     if (m->client.size > 0) {
-        json_object_set_new(object, "client", json_stringn(m->client.data, m->client.size));
+        json_object_set_new(object, "client", json_stringn(m->client.chars, m->client.size));
     }
     if (m->heard) {
         json_object_set_new(object, "heard_ms_ago", json_integer((json_int_t)m->heard_ms_ago));
@@ -89,8 +89,8 @@ static void print_member(const struct wire_member *m)
     }
     printf("%7" PRIu64 "  %-7s  %-21.*s  %-21.*s  %10s  %7s\n", m->id,
            m->read_replica ? "reader" : m->learner ? "learner" : "voter",
-           width(m->peer), m->peer.data,
-           m->client.size > 0 ? width(m->client) : 1, m->client.size > 0 ? m->client.data : "-",
+           width(m->peer), m->peer.chars,
+           m->client.size > 0 ? width(m->client) : 1, m->client.size > 0 ? m->client.chars : "-",
            behind, heard);
 }
 

@@ -49,7 +49,7 @@ static bool is_single(const struct quota_query *q)
 static enum exit_code ask(struct quota_query *q, struct wire_request request,
                           struct wire_reply *ret_reply)
 {
-    request.if_generation = request.if_instance = WIRE_ANY;
+    request.if_generation = request.if_instance = LEASE_ANY;
     const enum exit_code code = admin_request_ask(&q->request, &request, ret_reply);
     if (code != EXIT_DONE || ret_reply->error == WIRE_OK || ret_reply->error == WIRE_NO_NODE) {
         return code;
@@ -112,9 +112,9 @@ static enum exit_code read_quotas(struct quota_query *q, quota_visit *visit)
 
 static void print_one(struct quota_query *q, const struct wire_quota *quota)
 {
-    char *name = strndup(quota->name.size > 0 ? quota->name.data : "", quota->name.size);
+    char *name = strndup(quota->name.size > 0 ? quota->name.chars : "", quota->name.size);
     char *principal =
-        strndup(quota->principal.size > 0 ? quota->principal.data : "", quota->principal.size);
+        strndup(quota->principal.size > 0 ? quota->principal.chars : "", quota->principal.size);
     const struct lockd_quota shown = {.name = name != NULL ? name : "",
                                       .principal = principal != NULL ? principal : "",
                                       .nodes = quota->nodes,
@@ -185,7 +185,7 @@ static enum exit_code show(struct quota_query *q)
     /* The rights of a local socket don't reach other cells. */
     const bool local = strncmp(q->ctl->endpoints, "unix:", strlen("unix:")) == 0;
     if (of_group) {
-        snprintf(q->cell, sizeof q->cell, "%.*s", width(master->cell), master->cell.data);
+        snprintf(q->cell, sizeof q->cell, "%.*s", width(master->cell), master->cell.chars);
     }
     q->omits_cells = of_group && (local || q->principal != NULL);
     q->found = 0;
@@ -236,8 +236,8 @@ static enum exit_code set(struct quota_query *q)
         return code;
     }
     struct wire_request request = {.method = OP_CELL_CONFIGURE,
-                                   .if_generation = WIRE_ANY,
-                                   .if_instance = WIRE_ANY,
+                                   .if_generation = LEASE_ANY,
+                                   .if_instance = LEASE_ANY,
                                    .sets_quota = true,
                                    .quota_nodes = q->nodes,
                                    .quota_bytes = q->bytes};

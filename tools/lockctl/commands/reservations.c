@@ -50,8 +50,8 @@ static const struct wire_overview *request_overview(struct admin_request *a,
     const size_t endpoint = (size_t)(view - a->cell_status.views);
     struct wire_request request = {.method = OP_CELL_OVERVIEW,
                                    .limit = WIRE_OVERVIEW_RESERVATIONS,
-                                   .if_generation = WIRE_ANY,
-                                   .if_instance = WIRE_ANY};
+                                   .if_generation = LEASE_ANY,
+                                   .if_instance = LEASE_ANY};
     struct wire_reply reply;
     const bool answered =
         cell_call(a->cell, endpoint, &request,
@@ -59,18 +59,18 @@ static const struct wire_overview *request_overview(struct admin_request *a,
     if (answered && reply.error == WIRE_OK) {
         return reply.overview;
     }
-    const struct wire_text why =
+    const struct bytes why =
         answered ? reply.message : text_of(cell_trouble(a->cell, endpoint));
     fflush(stdout);
     print_error(a->ctl, /* name= */ NULL, "%s didn't list its reservations: %.*s; try again",
-                cell_endpoint(a->cell, endpoint), width(why), why.data);
+                cell_endpoint(a->cell, endpoint), width(why), why.chars);
     return NULL;
 }
 
-static void print_between(const char *before, struct wire_text text, const char *after)
+static void print_between(const char *before, struct bytes text, const char *after)
 {
     fputs(before, stdout);
-    print_escaped(text.data, text.size);
+    print_escaped(text.chars, text.size);
     fputs(after, stdout);
 }
 
@@ -119,8 +119,8 @@ json_t *reservations_json(struct admin_request *a)
     if (view == NULL || request_overview(a, view) == NULL) {
         return NULL;
     }
-    const struct wire_text line = cell_reply_line(a->cell);
-    json_t *root = json_loadb(line.data, line.size, JSON_ALLOW_NUL, NULL);
+    const struct bytes line = cell_reply_line(a->cell);
+    json_t *root = json_loadb(line.chars, line.size, JSON_ALLOW_NUL, NULL);
     json_t *list =
         json_incref(json_object_get(json_object_get(root, "result"), "reservations"));
     json_decref(root);

@@ -41,7 +41,7 @@ static enum exit_code find_cells(struct sessions_query *s)
         return EXIT_DONE;
     }
     snprintf(s->cells[0].name, sizeof s->cells[0].name, "%.*s", width(master->cell),
-             master->cell.data);
+             master->cell.chars);
     if (cell_is_local(s->request.cell)) {
         print_error(s->ctl, /* name= */ NULL,
                     "a local socket reaches only the cell %s; for the others, see: lockctl "
@@ -83,7 +83,7 @@ static enum exit_code read_pages(struct sessions_query *s, struct wire_request *
             return EXIT_CONFLICT;
         }
         if (reply.error == WIRE_DENIED && request->name.size > 0) {
-            print_error(s->ctl, request->name.data, "you may not read this lock");
+            print_error(s->ctl, request->name.chars, "you may not read this lock");
             return EXIT_DENIED;
         }
         if (reply.error == WIRE_BAD_NAME) {
@@ -129,7 +129,7 @@ enum exit_code sessions_read(struct sessions_query *s, uint32_t cell, struct wir
 
 static const char *mode_of(const struct wire_session_lock *lock)
 {
-    return mode_text(lock->mode == WIRE_SHARED ? LOCKD_SHARED : LOCKD_EXCLUSIVE);
+    return mode_text(lock->mode == LEASE_SHARED ? LOCKD_SHARED : LOCKD_EXCLUSIVE);
 }
 
 /* Prints the session as session.list has it.  In a group, the cell's name follows the id. */
@@ -156,7 +156,7 @@ void sessions_print_label(const struct sessions_query *s, const struct wire_sess
         printf(", cell %s", s->cells[s->at].name);
     }
     fputs(session->label.size > 0 ? ": " : "", stdout);
-    print_escaped(session->label.data, session->label.size);
+    print_escaped(session->label.chars, session->label.size);
     putchar('\n');
 }
 
@@ -167,7 +167,7 @@ static void print_locks(const struct wire_session *session)
         const struct wire_session_lock *lock = &session->locks[i];
         *(lock->held ? &held : &waiting) -= 1;
         fputs(lock->held ? "  holds " : "  waits for ", stdout);
-        print_escaped(lock->name.data, lock->name.size);
+        print_escaped(lock->name.chars, lock->name.size);
         printf(", %s", mode_of(lock));
         if (lock->delay_ms != 0) {
             printf(", lock-delay %g s", seconds_of(lock->delay_ms));
@@ -182,9 +182,9 @@ static void print_locks(const struct wire_session *session)
 static void print_session(const struct sessions_query *s, const struct wire_session *session)
 {
     printf("%016" PRIx64 "  principal ", session->session);
-    print_escaped(session->principal.data, session->principal.size);
+    print_escaped(session->principal.chars, session->principal.size);
     printf(", lease %g s, ", seconds_of(session->lease_ms));
-    if (session->renewed_ms_ago == WIRE_ANY) {
+    if (session->renewed_ms_ago == LEASE_ANY) {
         printf("not renewed by this master");
     } else {
         printf("renewed %.1f s ago", seconds_of(session->renewed_ms_ago));
@@ -210,7 +210,7 @@ struct sessions_line {
 static void show(struct sessions_query *s, const struct wire_session *session, void *context)
 {
     struct sessions_line *line = context;
-    if (line->label != NULL && memmem(session->label.data, session->label.size, line->label,
+    if (line->label != NULL && memmem(session->label.chars, session->label.size, line->label,
                                       strlen(line->label)) == NULL) {
         return;
     }

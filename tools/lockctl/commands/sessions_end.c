@@ -19,7 +19,7 @@ struct ending_session {
     uint32_t cell;
     bool exists;   /* The session existed at the last lookup. */
     bool is_ended; /* The cell has accepted the command. */
-    char label[WIRE_LABEL_MAX + 1], principal[WIRE_PRINCIPAL_MAX + 1];
+    char label[LEASE_LABEL_MAX + 1], principal[LEASE_PRINCIPAL_MAX + 1];
     json_t *delayed;    /* The names of its locks with a lock-delay. */
     uint64_t delay_ms;  /* The longest of their lock-delays. */
     uint64_t closed_ms; /* The earliest end of that delay, once the session has expired. */
@@ -34,15 +34,15 @@ static void note(struct sessions_query *s, const struct wire_session *session, v
     struct ending_session *t = context;
     t->exists = true;
     t->cell = s->at;
-    snprintf(t->label, sizeof t->label, "%.*s", width(session->label), session->label.data);
+    snprintf(t->label, sizeof t->label, "%.*s", width(session->label), session->label.chars);
     snprintf(t->principal, sizeof t->principal, "%.*s", width(session->principal),
-             session->principal.data);
+             session->principal.chars);
     json_array_clear(t->delayed);
     t->delay_ms = 0;
     for (uint32_t i = 0; i < session->locks_count; i++) {
         const struct wire_session_lock *lock = &session->locks[i];
         if (lock->held && lock->delay_ms != 0) {
-            json_array_append_new(t->delayed, json_stringn(lock->name.data, lock->name.size));
+            json_array_append_new(t->delayed, json_stringn(lock->name.chars, lock->name.size));
             t->delay_ms = lock->delay_ms > t->delay_ms ? lock->delay_ms : t->delay_ms;
         }
     }
@@ -101,7 +101,7 @@ static void print_expiry(const struct sessions_query *s, const struct wire_sessi
         if (lock->held) {
             unnamed--;
             fputs("  gives up ", stdout);
-            print_escaped(lock->name.data, lock->name.size);
+            print_escaped(lock->name.chars, lock->name.size);
             printf(" in %.1f s%s\n", seconds_of(session->left_ms + lock->delay_ms),
                    lock->delay_ms != 0 ? ", after its lock-delay" : "");
         }
@@ -209,7 +209,7 @@ static enum exit_code await_delays(struct sessions_query *s, const struct ending
         const struct wire_request request = {
             .method = OP_LOCK_LIST,
             .name = text_of(json_string_value(json_array_get(t->delayed, i))),
-            .if_instance = WIRE_ANY};
+            .if_instance = LEASE_ANY};
         struct wire_reply reply;
         while ((code = admin_request_ask(&s->request, &request, &reply)) == EXIT_DONE &&
                shows_claim(&reply, t->id)) {

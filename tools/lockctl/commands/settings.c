@@ -21,7 +21,7 @@ static enum exit_code change(const struct lockctl *ctl, struct admin_request *a,
 {
     static const char name[] = "history=";
     struct wire_request request = {
-        .method = OP_CELL_CONFIGURE, .if_generation = WIRE_ANY, .if_instance = WIRE_ANY};
+        .method = OP_CELL_CONFIGURE, .if_generation = LEASE_ANY, .if_instance = LEASE_ANY};
     if (strncmp(setting, name, strlen(name)) != 0) {
         return usage_error(ctl, "the only setting is history=SIZE");
     }

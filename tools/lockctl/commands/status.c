@@ -19,24 +19,24 @@ enum { PAUSE_MS = 100 };
 static void print_cell(const struct wire_status *status)
 {
     printf("cell       %.*s, id %.*s, level %" PRIu64 "\n", width(status->cell),
-           status->cell.data, width(status->cell_id), status->cell_id.data, status->level);
+           status->cell.chars, width(status->cell_id), status->cell_id.chars, status->level);
     if (status->group.size > 0) {
-        printf("group      %.*s, map %" PRIu64 "\n", width(status->group), status->group.data,
+        printf("group      %.*s, map %" PRIu64 "\n", width(status->group), status->group.chars,
                status->group_epoch);
     }
     if (status->group_move.size > 0) {
-        printf("move       %.*s for %.1f s\n", width(status->group_move), status->group_move.data,
+        printf("move       %.*s for %.1f s\n", width(status->group_move), status->group_move.chars,
                (double)status->group_move_ms / 1000);
     }
     for (uint32_t i = 0; i < status->group_links_count; i++) {
         const struct wire_group_link *link = &status->group_links[i];
-        printf("%s%.*s %.*s%s", i == 0 ? "links      " : "", width(link->cell), link->cell.data,
-               width(link->state), link->state.data,
+        printf("%s%.*s %.*s%s", i == 0 ? "links      " : "", width(link->cell), link->cell.chars,
+               width(link->state), link->state.chars,
                i + 1 < status->group_links_count ? ", " : "\n");
     }
     printf("master     replica %" PRIu64, status->replica);
     if (status->master_address.size > 0) {
-        printf(" at %.*s", width(status->master_address), status->master_address.data);
+        printf(" at %.*s", width(status->master_address), status->master_address.chars);
     }
     printf(", epoch %" PRIu64 "\n", status->epoch);
     if (health_is_withheld(status)) {
@@ -112,9 +112,9 @@ static void print_number_or_dash(bool known, uint64_t number)
 static void print_replica(const struct cell_row *row)
 {
     const struct wire_status *status = row->status;
-    const struct wire_text role = cell_row_role(row);
+    const struct bytes role = cell_row_role(row);
     printf("%7" PRIu64 "  %-21s  %-9.*s", status->replica, row->endpoint, width(role),
-           role.data);
+           role.chars);
     printf("  %10" PRIu64, status->epoch);
     print_number_or_dash(!health_is_withheld(status), status->slot_chosen);
     print_number_or_dash(!health_is_withheld(status), status->slot_applied);
@@ -154,7 +154,7 @@ static void print_warnings(const struct cell_status *s)
         for (uint32_t at = 0;
              view->answered && !view->duplicate && at < view->status->warnings_count; at++) {
             printf("\nreplica %" PRIu64 " warns: %.*s\n", view->status->replica,
-                   width(view->status->warnings[at]), view->status->warnings[at].data);
+                   width(view->status->warnings[at]), view->status->warnings[at].chars);
         }
     }
 }

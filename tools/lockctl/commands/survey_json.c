@@ -49,7 +49,7 @@ static json_t *cell_json(const struct health_cell *cell)
         set_true(object, "sealed");
     }
     if (master->group_move.size > 0) {
-        set_bytes(object, "move", master->group_move.data, master->group_move.size);
+        set_bytes(object, "move", master->group_move.chars, master->group_move.size);
         set_number(object, "move_ms", master->group_move_ms);
     }
     if (master->reservations > 0) {

@@ -15,19 +15,19 @@
 
 /* ------------------------------------------------- the protocol's names of things */
 
-static_assert((int)LOCKD_DIRECTORY == (int)WIRE_DIRECTORY &&
-                  (int)LOCKD_SHARED == (int)WIRE_SHARED && (int)LOCKD_STALE == (int)WIRE_STALE &&
+static_assert((int)LOCKD_DIRECTORY == (int)LEASE_DIRECTORY &&
+                  (int)LOCKD_SHARED == (int)LEASE_SHARED && (int)LOCKD_STALE == (int)WIRE_STALE &&
                   (int)LOCKD_GAP == (int)WIRE_GAP,
               "the library's enums have the numbers of the wire");
 
 const char *kind_text(enum lockd_kind kind)
 {
-    return wire_kind_name((enum wire_kind)kind);
+    return wire_kind_name((enum lease_kind)kind);
 }
 
 const char *mode_text(enum lockd_mode mode)
 {
-    return wire_mode_name((enum wire_mode)mode);
+    return wire_mode_name((enum lease_mode)mode);
 }
 
 const char *level_text(enum lockd_level level)
@@ -78,7 +78,7 @@ void set_true(json_t *object, const char *key)
 static json_t *base64_of(const char *bytes, size_t size)
 {
     struct wire_buffer quoted = {0};
-    wire_put_base64(&quoted, wire_text_of(bytes, size));
+    wire_put_base64(&quoted, bytes_of(bytes, size));
     json_t *value = quoted.failed ? NULL : json_stringn(quoted.data + 1, quoted.size - 2);
     wire_buffer_free(&quoted);
     return value;

@@ -9,30 +9,30 @@
 
 #include <string.h>
 
-static inline struct wire_text text_of(const char *text)
+static inline struct bytes text_of(const char *text)
 {
-    return (struct wire_text){.data = text, .size = strlen(text)};
+    return (struct bytes){.chars = text, .size = strlen(text)};
 }
 
-static inline bool text_equals(struct wire_text a, struct wire_text b)
+static inline bool text_equals(struct bytes a, struct bytes b)
 {
-    return a.size == b.size && memcmp(a.data, b.data, a.size) == 0;
+    return a.size == b.size && memcmp(a.chars, b.chars, a.size) == 0;
 }
 
 /* Returns what follows /ls/CELL in a node's full name, which is the same for "local" and for
  * the cell's own name. */
-static inline struct wire_text below_cell(struct wire_text name)
+static inline struct bytes below_cell(struct bytes name)
 {
     const size_t prefix = strlen("/ls/");
     const char *slash =
-        name.size > prefix ? memchr(name.data + prefix, '/', name.size - prefix) : NULL;
-    return slash == NULL ? (struct wire_text){.data = "", .size = 0}
-                         : (struct wire_text){.data = slash,
-                                              .size = name.size - (size_t)(slash - name.data)};
+        name.size > prefix ? memchr(name.chars + prefix, '/', name.size - prefix) : NULL;
+    return slash == NULL ? (struct bytes){.chars = "", .size = 0}
+                         : (struct bytes){.chars = slash,
+                                              .size = name.size - (size_t)(slash - name.chars)};
 }
 
 /* Returns the precision with which to print the text by "%.*s". */
-static inline int width(struct wire_text text)
+static inline int width(struct bytes text)
 {
     return (int)text.size;
 }

@@ -13,9 +13,9 @@
 
 /* Is `text` a HOST:PORT without blanks?  A wrong address would stay in the cell until its member
  * is removed. */
-static bool is_address(struct wire_text text)
+static bool is_address(struct bytes text)
 {
-    const struct host_port address = host_port_split_last(text.data, text.size);
+    const struct host_port address = host_port_split_last(text.chars, text.size);
     return address.host_end > 0 && address.port > 0 && host_port_is_printable(address, "/");
 }
 
@@ -77,7 +77,7 @@ static bool check_configure(struct wire_parse *p, const struct wire_value *param
     if (r->name.data != NULL && r->name.size == 0) {
         return wire_refuse(p, "\"name\" is empty; the root directory is /ls/local");
     }
-    return r->sets_quota || (r->quota_nodes == WIRE_ANY && r->quota_bytes == WIRE_ANY) ||
+    return r->sets_quota || (r->quota_nodes == LEASE_ANY && r->quota_bytes == LEASE_ANY) ||
            wire_refuse(p, "\"nodes\" and \"bytes\" require \"name\" or \"principal\", "
                           "whose quota they are");
 }

@@ -35,14 +35,14 @@ static bool take_id(struct wire_parse *p, const struct wire_json *json)
                               "\"id\" must be a string or a number below 2^53, of at most %d bytes",
                               WIRE_ID_MAX);
     }
-    memcpy(p->refusal.id, json->id.data, json->id.size);
+    memcpy(p->refusal.id, json->id.chars, json->id.size);
     p->refusal.id[json->id.size] = 0;
     return true;
 }
 
 static bool take_method(struct wire_parse *p, const struct wire_value *method)
 {
-    struct wire_text name;
+    struct bytes name;
     if (!wire_json_text(method, &name)) {
         return wire_refuse_as(p, WIRE_INVALID_REQUEST, "\"method\" must be a string");
     }
@@ -54,7 +54,7 @@ static bool take_method(struct wire_parse *p, const struct wire_value *method)
     OPERATION_MAP(METHOD_MATCH)
 #undef METHOD_MATCH
     return wire_refuse_as(p, WIRE_METHOD_NOT_FOUND, "there is no method \"%.*s\"",
-                          wire_quoted_size(name), name.data);
+                          wire_quoted_size(name), name.chars);
 }
 
 static bool take_envelope(struct wire_parse *p, const struct wire_value *root)
@@ -70,17 +70,17 @@ static bool take_envelope(struct wire_parse *p, const struct wire_value *root)
         }
         if (i == members_count) {
             return wire_refuse_as(p, WIRE_INVALID_REQUEST, "a request has no member \"%.*s\"",
-                                  wire_quoted_size(value->name), value->name.data);
+                                  wire_quoted_size(value->name), value->name.chars);
         }
     }
-    struct wire_text version;
+    struct bytes version;
     if (!wire_json_text(wire_member(root, "jsonrpc"), &version) || !WIRE_TEXT_IS(version, "2.0")) {
         return wire_refuse_as(p, WIRE_INVALID_REQUEST, "\"jsonrpc\" must be \"2.0\"");
     }
     return take_method(p, wire_member(root, "method"));
 }
 
-static bool parse(struct wire_parse *p, struct wire_text line)
+static bool parse(struct wire_parse *p, struct bytes line)
 {
     struct wire_json json;
     const enum wire_error error = wire_json_load(p->memory, line, &json, p->refusal.detail);
@@ -103,23 +103,23 @@ static bool parse(struct wire_parse *p, struct wire_text line)
     if (id == NULL) {
         return wire_refuse_as(p, WIRE_OVERLOADED, "out of memory; not executed");
     }
-    memcpy(id, json.id.data, json.id.size);
-    p->request.id = wire_text_of(id, json.id.size);
+    memcpy(id, json.id.chars, json.id.size);
+    p->request.id = bytes_of(id, json.id.size);
     return true;
 }
 
 struct wire_request wire_request_of(enum operation method)
 {
     return (struct wire_request){.method = method,
-                                 .if_generation = WIRE_ANY,
-                                 .if_instance = WIRE_ANY,
-                                 .quota_nodes = WIRE_ANY,
-                                 .quota_bytes = WIRE_ANY,
-                                 .mode = WIRE_EXCLUSIVE,
+                                 .if_generation = LEASE_ANY,
+                                 .if_instance = LEASE_ANY,
+                                 .quota_nodes = LEASE_ANY,
+                                 .quota_bytes = LEASE_ANY,
+                                 .mode = LEASE_EXCLUSIVE,
                                  .wait_ms = WIRE_FOR_EVER};
 }
 
-bool wire_parse_request(struct wire_memory *m, struct wire_text line,
+bool wire_parse_request(struct wire_memory *m, struct bytes line,
                         struct wire_request *ret_request, struct wire_refusal *ret_refusal)
 {
     struct wire_parse p = {.memory = m,
@@ -145,7 +145,7 @@ void wire_print_request(struct wire_buffer *b, const struct wire_request *reques
     const struct wire_table *params = wire_method_params(request->method);
     struct wire_output out = {.buffer = b, .start = b->size};
     WIRE_PUT(b, "{\"jsonrpc\":\"2.0\",\"id\":");
-    wire_append(b, request->id.data, request->id.size);
+    wire_append(b, request->id.chars, request->id.size);
     WIRE_PUT(b, ",\"method\":");
     wire_put_plain_string(b, wire_word(operation_name(request->method)));
     WIRE_PUT(b, ",\"params\":{");

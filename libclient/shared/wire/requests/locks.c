@@ -12,7 +12,7 @@
 #define SEQUENCER_SCHEMA                                                                       \
     "{\"type\":\"string\",\"pattern\":\":(exclusive|shared):[1-9][0-9]*$\"}"
 
-static void print_sequencer(struct wire_buffer *b, struct wire_text name, enum wire_mode mode,
+static void print_sequencer(struct wire_buffer *b, struct bytes name, enum lease_mode mode,
                             uint64_t token)
 {
     wire_put_string(b, name);
@@ -24,16 +24,16 @@ static void print_sequencer(struct wire_buffer *b, struct wire_text name, enum w
 
 static void print_guard(struct wire_buffer *b, const struct wire_field *field, const void *record)
 {
-    const struct wire_guard *guard = wire_at(record, field->member);
-    print_sequencer(b, guard->name, guard->mode, guard->token);
+    const struct lease_guard *guard = wire_at(record, field->member);
+    print_sequencer(b, guard->path, guard->mode, guard->token);
 }
 
 static bool parse_guard(const struct wire_value *value, const struct wire_field *field,
                         void *record)
 {
-    struct wire_guard *guard = wire_at(record, field->member);
+    struct lease_guard *guard = wire_at(record, field->member);
     return wire_is(value, WIRE_TYPE_STRING) &&
-           wire_parse_sequencer(value->text, &guard->name, &guard->mode, &guard->token);
+           wire_parse_sequencer(value->text, &guard->path, &guard->mode, &guard->token);
 }
 
 const struct wire_codec wire_guard_codec = {
@@ -97,11 +97,11 @@ static bool check_acquire(struct wire_parse *p, const struct wire_value *params,
     if (r->places == 0) {
         return true;
     }
-    if (r->mode != WIRE_SHARED && wire_member(params, "mode") != NULL) {
+    if (r->mode != LEASE_SHARED && wire_member(params, "mode") != NULL) {
         return wire_refuse(p, "\"places\" requires the mode \"shared\", because several "
                               "can hold the lock");
     }
-    r->mode = WIRE_SHARED;
+    r->mode = LEASE_SHARED;
     return true;
 }
 
@@ -120,10 +120,10 @@ WIRE_PARAMS(OP_LOCK_ACQUIRE, "Acquires a lock; answered when it is granted or th
     PARAM_PARENTS,
     WIRE_FIELD(NUMBER, places, "places", OPTIONAL,
                "Makes the lock a semaphore with this many holders at most.", .min = 1,
-               .max = WIRE_PLACES_MAX),
+               .max = LEASE_PLACES_MAX),
     WIRE_FIELD(NUMBER, delay_ms, "lock_delay_ms", OPTIONAL,
                "How long the lock stays closed if the session expires; by default 0.",
-               .max = WIRE_DELAY_MS_MAX),
+               .max = LEASE_DELAY_MS_MAX),
     PARAM_HANDLE,
     PARAM_IF_INSTANCE);
 
@@ -160,7 +160,7 @@ static bool check_list(struct wire_parse *p, const struct wire_value *params, vo
     if (r->name.data != NULL) {
         return wire_refuse(p, "\"name\" is empty; leave it out to list all locks");
     }
-    if (r->if_instance != WIRE_ANY) {
+    if (r->if_instance != LEASE_ANY) {
         return wire_refuse(p, "\"if_instance\" requires \"name\"");
     }
     return r->skip == 0 ||

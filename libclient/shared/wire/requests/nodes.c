@@ -88,7 +88,7 @@ WIRE_PARAMS(OP_NODE_GET_ACL, "Returns the names of a node's access lists.", chec
 static void print_ttl(struct wire_buffer *b, const struct wire_field *field, const void *record)
 {
     const uint64_t ttl_ms = wire_load(record, field->member);
-    wire_put_number(b, ttl_ms == WIRE_NO_TTL ? 0 : ttl_ms);
+    wire_put_number(b, ttl_ms == LEASE_TTL_NONE ? 0 : ttl_ms);
 }
 
 static bool parse_ttl(const struct wire_value *value, const struct wire_field *field, void *record)
@@ -97,11 +97,11 @@ static bool parse_ttl(const struct wire_value *value, const struct wire_field *f
     if (!wire_json_number(value, &ttl_ms)) {
         return false;
     }
-    wire_store(record, field->member, ttl_ms == 0 ? WIRE_NO_TTL : ttl_ms);
+    wire_store(record, field->member, ttl_ms == 0 ? LEASE_TTL_NONE : ttl_ms);
     return ttl_ms == 0 || (ttl_ms >= field->min && ttl_ms <= field->max);
 }
 
-static_assert(WIRE_TTL_MS_MIN == 1000 && WIRE_TTL_MS_MAX == 315360000000, "see the schema");
+static_assert(LEASE_TTL_MS_MIN == 1000 && LEASE_TTL_MS_MAX == 315360000000, "see the schema");
 static const struct wire_codec ttl_codec = {
     .print = print_ttl,
     .parse = parse_ttl,
@@ -111,7 +111,7 @@ static const struct wire_codec ttl_codec = {
 
 static bool is_directory(const void *record)
 {
-    return ((const struct wire_request *)record)->kind == WIRE_DIRECTORY;
+    return ((const struct wire_request *)record)->kind == LEASE_DIRECTORY;
 }
 
 static bool guard_has_no_token(const void *record)
@@ -126,8 +126,8 @@ static bool guard_has_no_token(const void *record)
 #define PARAM_TTL                                                                              \
     WIRE_FIELD(CUSTOM, ttl_ms, "ttl_ms", LENIENT,                                              \
                "Delete the file when it wasn't written for this long; 0: never.",              \
-               WIRE_WITH(ttl_ms), .codec = &ttl_codec, .min = WIRE_TTL_MS_MIN,                 \
-               .max = WIRE_TTL_MS_MAX, .hint = ", or 0 for a file that doesn't expire")
+               WIRE_WITH(ttl_ms), .codec = &ttl_codec, .min = LEASE_TTL_MS_MIN,                 \
+               .max = LEASE_TTL_MS_MAX, .hint = ", or 0 for a file that doesn't expire")
 
 #define PARAMS_WRITE_GUARD                                                                     \
     PARAMS_GUARD("if_lock", "if_held", "Execute only if the request's session holds this lock.",\
@@ -135,17 +135,18 @@ static bool guard_has_no_token(const void *record)
                  guard_has_no_token, .test = 0)
 
 #define PARAM_ACL(right, name, doc)                                                            \
-    PARAM_STRING(acl[right], name, doc, .max = WIRE_ACL_NAME_MAX, .expected = "the name of an ACL",\
+    PARAM_STRING(acl[right], name, doc, .max = LEASE_ACL_NAME_MAX,                             \
+                 .expected = "the name of an ACL",                                             \
                  .hint = ", or \"\" for anyone")
 
 static bool check_write(struct wire_parse *p, const struct wire_value *params, void *record)
 {
     const struct wire_request *r = record;
-    if (r->kind == WIRE_DIRECTORY && r->ttl_ms != 0) {
+    if (r->kind == LEASE_DIRECTORY && r->ttl_ms != 0) {
         return wire_refuse(p, "\"ttl_ms\" applies only to files");
     }
     return (p->in_operation || wire_check_command(p)) &&
-           (r->guard.name.data == NULL || wire_check_guard(p, params, "if_lock", "if_held"));
+           (r->guard.path.data == NULL || wire_check_guard(p, params, "if_lock", "if_held"));
 }
 
 WIRE_PARAMS(OP_NODE_PUT, "Writes a node, or creates it.", check_write,
@@ -196,14 +197,14 @@ static bool check_open(struct wire_parse *p, const struct wire_value *params, vo
 {
     const struct wire_request *r = record;
     (void)params;
-    if (r->kind == WIRE_DIRECTORY && r->has_content) {
+    if (r->kind == LEASE_DIRECTORY && r->has_content) {
         return wire_refuse(
             p, "node.open makes directories without content; write it with node.put");
     }
-    if (r->replace && (r->kind != WIRE_FILE || !r->ephemeral)) {
+    if (r->replace && (r->kind != LEASE_FILE || !r->ephemeral)) {
         return wire_refuse(p, "\"replace\" requires \"ephemeral\", and \"file\" as \"create\"");
     }
-    return r->kind != WIRE_KIND_NONE || !(r->ephemeral || r->has_content || r->parents) ||
+    return r->kind != LEASE_KIND_NONE || !(r->ephemeral || r->has_content || r->parents) ||
            wire_refuse(p, "\"%s\" requires \"create\": it describes the new node",
                        r->ephemeral ? "ephemeral" : r->parents ? "parents" : "content");
 }

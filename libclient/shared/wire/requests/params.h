@@ -36,18 +36,18 @@ bool wire_refuse_value(struct wire_parse *p, const struct wire_field *field);
 
 /* Appends "; did you mean ...?" to the refusal if `typed` resembles one of the words.  Returns
  * false. */
-bool wire_suggest(struct wire_parse *p, struct wire_text typed, const char *const *words,
+bool wire_suggest(struct wire_parse *p, struct bytes typed, const char *const *words,
                   size_t count);
 
 /* For "%.*s": how many bytes of a client's `word` a refusal repeats. */
-int wire_quoted_size(struct wire_text word);
+int wire_quoted_size(struct bytes word);
 
 /* Returns a request of `method` before its parameters are parsed.  The daemon reads some members
  * for every method, so these are "not given" even if the method's table lacks them. */
 struct wire_request wire_request_of(enum operation method);
 
 /* Returns the row for the member of this name; NULL: the table has none. */
-const struct wire_field *wire_find_field(const struct wire_table *table, struct wire_text name);
+const struct wire_field *wire_find_field(const struct wire_table *table, struct bytes name);
 
 /* Parses a JSON value into `record`.  Like all parsers here it returns false if the request is
  * refused. */
@@ -101,11 +101,11 @@ static inline const char *wire_op_name(enum operation method)
 
 /* An optional string that is printed even if it is empty, unless its `data` is NULL. */
 #define PARAM_STRING(member, name, ...)                                                        \
-    WIRE_FIELD(TEXT, member, name, LENIENT, __VA_ARGS__, WIRE_WITH(member.data))
+    WIRE_FIELD(TEXT, member, name, LENIENT, __VA_ARGS__, WIRE_WITH(member.chars))
 
-/* An optional number whose absence is WIRE_ANY, because 0 has a meaning. */
+/* An optional number whose absence is LEASE_ANY, because 0 has a meaning. */
 #define PARAM_OR_ANY(member, name, ...)                                                        \
-    WIRE_FIELD(NUMBER, member, name, OPTIONAL, __VA_ARGS__, .unset = WIRE_ANY)
+    WIRE_FIELD(NUMBER, member, name, OPTIONAL, __VA_ARGS__, .unset = LEASE_ANY)
 
 /* The id of a cell or session; `owner` is one of these two words. */
 #define PARAM_ID(owner, member, name, presence, doc)                                           \
@@ -114,7 +114,7 @@ static inline const char *wire_op_name(enum operation method)
 
 #define PARAM_NAME                                                                             \
     WIRE_FIELD(TEXT, name, "name", REQUIRED, "The node's name: /ls/CELL/PATH.",                \
-               WIRE_WITH(name.data))
+               WIRE_WITH(name.chars))
 
 #define PARAM_IF_INSTANCE                                                                      \
     PARAM_OR_ANY(if_instance, "if_instance", "Execute only on this instance of the node.")
@@ -131,7 +131,7 @@ static inline const char *wire_op_name(enum operation method)
                "Also create the missing directories above a new node, atomically.")
 
 #define PARAM_PRINCIPAL(doc)                                                                   \
-    PARAM_STRING(principal, "principal", doc, .min = 1, .max = WIRE_PRINCIPAL_MAX,             \
+    PARAM_STRING(principal, "principal", doc, .min = 1, .max = LEASE_PRINCIPAL_MAX,             \
                  .is_valid = wire_is_principal, .expected = "a principal",                     \
                  .hint = ", all printable, without blanks and #")
 
@@ -159,10 +159,10 @@ static inline const char *wire_op_name(enum operation method)
                    "In a group: for acl or the root, answer moved except in the root cell.",   \
                    .not_in_operation = true)
 
-/* The two forms of a struct wire_guard.  The copy between threads finds the guard's name in the
+/* The two forms of a struct lease_guard.  The copy between threads finds the guard's name in the
  * first row, whichever form the guard has. */
 #define PARAMS_GUARD(lock_name, held_name, lock_doc, held_doc, print_lock_when, ...)           \
-    PARAM_STRING(guard.name, lock_name, lock_doc, .print_when = print_lock_when, __VA_ARGS__), \
+    PARAM_STRING(guard.path, lock_name, lock_doc, .print_when = print_lock_when, __VA_ARGS__), \
         WIRE_FIELD(CUSTOM, guard, held_name, LENIENT, held_doc, WIRE_WITH(guard.token),        \
                    .codec = &wire_guard_codec, .expected = WIRE_EXPECTED_SEQUENCER, __VA_ARGS__)
 
@@ -173,7 +173,7 @@ extern const struct wire_codec wire_ack_codec, wire_guard_codec;
 bool wire_has_ack(const void *request);
 bool wire_take_ack(struct wire_parse *p, const struct wire_field *field,
                    const struct wire_value *value, void *request);
-bool wire_is_principal(struct wire_text text);
+bool wire_is_principal(struct bytes text);
 
 /* Checks the rows of PARAMS_COMMAND(OPTIONAL) against each other. */
 bool wire_check_command(struct wire_parse *p);

@@ -43,17 +43,17 @@ __attribute__((format(printf, 2, 3))) static void extend_refusal(struct wire_par
     va_end(arguments);
 }
 
-int wire_quoted_size(struct wire_text word)
+int wire_quoted_size(struct bytes word)
 {
     return (int)wire_clip(word, QUOTED_MAX);
 }
 
-bool wire_suggest(struct wire_parse *p, struct wire_text typed, const char *const *words,
+bool wire_suggest(struct wire_parse *p, struct bytes typed, const char *const *words,
                   size_t count)
 {
     char copy[NEAREST_SIZE_MAX + 1] = "";
     if (typed.size <= NEAREST_SIZE_MAX) { /* A longer word resembles none. */
-        memcpy(copy, typed.data, typed.size);
+        memcpy(copy, typed.chars, typed.size);
     }
     struct nearest nearest = {.typed = copy};
     for (size_t i = 0; i < count; i++) {
@@ -117,13 +117,13 @@ static const char *method_name(const void *record)
 }
 
 static bool refuse_unknown(struct wire_parse *p, const struct wire_table *table,
-                           struct wire_text name, const void *record)
+                           struct bytes name, const void *record)
 {
     if (table->noun == NULL) {
         return wire_refuse(p, "%s has no parameter \"%.*s\"", method_name(record),
-                           wire_quoted_size(name), name.data);
+                           wire_quoted_size(name), name.chars);
     }
-    wire_refuse(p, "%s has no member \"%.*s\"", table->noun, wire_quoted_size(name), name.data);
+    wire_refuse(p, "%s has no member \"%.*s\"", table->noun, wire_quoted_size(name), name.chars);
     const char *names[ROWS_MAX];
     for (uint32_t i = 0; i < table->count; i++) {
         names[i] = table->fields[i].name;
@@ -250,11 +250,11 @@ bool wire_take_element(struct wire_parse *p, const struct wire_table *table,
 
 /* ------------------------------------------------------------------ objects */
 
-const struct wire_field *wire_find_field(const struct wire_table *table, struct wire_text name)
+const struct wire_field *wire_find_field(const struct wire_table *table, struct bytes name)
 {
     for (uint32_t i = 0; i < table->count; i++) {
         const struct wire_field *f = &table->fields[i];
-        if (f->name_size == name.size && memcmp(f->name, name.data, name.size) == 0) {
+        if (f->name_size == name.size && memcmp(f->name, name.chars, name.size) == 0) {
             return f;
         }
     }
@@ -262,8 +262,8 @@ const struct wire_field *wire_find_field(const struct wire_table *table, struct 
     for (uint32_t i = 0; i < table->count; i++) {
         const struct wire_field *f = &table->fields[i];
         if (f->type == WIRE_FIELD_CONTENT && f->name_size == stem &&
-            memcmp(f->name, name.data, stem) == 0 &&
-            WIRE_TEXT_IS(wire_text_of(name.data + stem, name.size - stem), WIRE_BASE64_SUFFIX)) {
+            memcmp(f->name, name.chars, stem) == 0 &&
+            WIRE_TEXT_IS(bytes_of(name.chars + stem, name.size - stem), WIRE_BASE64_SUFFIX)) {
             return f;
         }
     }

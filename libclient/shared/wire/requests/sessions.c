@@ -21,7 +21,7 @@ static void print_ack(struct wire_buffer *b, const struct wire_field *field, con
 {
     const struct wire_request *r = request;
     (void)field;
-    assert(r->acks_count <= WIRE_ACK_RANGES_MAX);
+    assert(r->acks_count <= LEASE_ACK_RANGES_MAX);
     WIRE_PUT(b, "[");
     wire_put_number(b, r->ack_floor);
     for (uint32_t i = 0; i < r->acks_count; i++) {
@@ -43,13 +43,13 @@ bool wire_take_ack(struct wire_parse *p, const struct wire_field *field,
     if (count == 0 || !wire_json_number(element, &r->ack_floor)) {
         return wire_refuse(p, "\"%s\" must be [floor, [first, last], ...]", field->name);
     }
-    if (count - 1 > WIRE_ACK_RANGES_MAX) {
+    if (count - 1 > LEASE_ACK_RANGES_MAX) {
         return wire_refuse(p,
                            "\"%s\" holds at most %d ranges; send the others with a later request",
-                           field->name, WIRE_ACK_RANGES_MAX);
+                           field->name, LEASE_ACK_RANGES_MAX);
     }
     for (uint64_t above = r->ack_floor; r->acks_count < count - 1; r->acks_count++) {
-        struct wire_range *range = &r->acks[r->acks_count];
+        struct lease_range *range = &r->acks[r->acks_count];
         element = wire_next(element);
         if (!wire_json_pair(element, &range->first, &range->last) || range->first <= above ||
             range->first > range->last) {
@@ -88,10 +88,10 @@ bool wire_check_command(struct wire_parse *p)
 /* ------------------------------------------------------- a client's own session */
 
 /* Labels are shown on terminals, so a control character must not break the line. */
-static bool is_label(struct wire_text text)
+static bool is_label(struct bytes text)
 {
     for (size_t i = 0; i < text.size; i++) {
-        if ((unsigned char)text.data[i] < ' ') {
+        if ((unsigned char)text.chars[i] < ' ') {
             return false;
         }
     }
@@ -100,9 +100,9 @@ static bool is_label(struct wire_text text)
 
 WIRE_PARAMS(OP_SESSION_OPEN, "Opens a session.", /* check= */ NULL,
     WIRE_FIELD(NUMBER, lease_ms, "lease_ms", OPTIONAL, "The session's lease; by default 12,000.",
-               .min = WIRE_LEASE_MS_MIN, .max = WIRE_LEASE_MS_MAX),
+               .min = LEASE_SESSION_MS_MIN, .max = LEASE_SESSION_MS_MAX),
     WIRE_FIELD(TEXT, label, "label", OPTIONAL, "Identifies the client in lists, for people.",
-               .max = WIRE_LABEL_MAX, .is_valid = is_label, .hint = " without control characters"),
+               .max = LEASE_LABEL_MAX, .is_valid = is_label, .hint = " without control characters"),
     WIRE_FIELD(BOOL, cache, "cache", OPTIONAL, "The session has a cache."));
 
 WIRE_PARAMS(OP_SESSION_KEEPALIVE, "Renews a session's lease.", /* check= */ NULL,
@@ -140,10 +140,10 @@ WIRE_PARAMS(OP_CACHE_ACK, "Confirms that a session's cache has dropped invalidat
 /* ---------------------------------------------------- sessions of other clients */
 
 /* Could a client have this principal?  A quota or filter for any other would match nothing. */
-bool wire_is_principal(struct wire_text text)
+bool wire_is_principal(struct bytes text)
 {
     for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] <= ' ' || text.data[i] > '~' || text.data[i] == '#') {
+        if (text.chars[i] <= ' ' || text.chars[i] > '~' || text.chars[i] == '#') {
             return false;
         }
     }

@@ -9,15 +9,15 @@
 
 /* A condition has one member whose row has a `test`.  The rows `exists` and `locked` stand for two
  * tests each: their own if the value is true, and the opposite one if it is false. */
-static enum wire_test opposite_of(enum wire_test test)
+static enum lease_test opposite_of(enum lease_test test)
 {
-    return test == WIRE_IF_EXISTS ? WIRE_IF_MISSING : test == WIRE_IF_LOCKED ? WIRE_IF_FREE : 0;
+    return test == LEASE_IF_EXISTS ? LEASE_IF_MISSING : test == LEASE_IF_LOCKED ? LEASE_IF_FREE : 0;
 }
 
 static void print_if_tested(struct wire_output *out, const struct wire_field *field,
                             const void *record)
 {
-    const struct wire_condition *c = record;
+    const struct lease_condition *c = record;
     if (c->test == field->test || c->test == opposite_of(field->test)) {
         wire_print_member(out, field, record);
     }
@@ -41,45 +41,45 @@ static const struct wire_codec truth_codec = {
 
 static bool tests_node(const void *record)
 {
-    return ((const struct wire_condition *)record)->test != WIRE_IF_HELD;
+    return ((const struct lease_condition *)record)->test != LEASE_IF_HELD;
 }
 
 static bool guard_has_no_token(const void *record)
 {
-    return ((const struct wire_condition *)record)->guard.token == 0;
+    return ((const struct lease_condition *)record)->guard.token == 0;
 }
 
 static bool check_condition(struct wire_parse *p, const struct wire_value *object, void *record);
 
 #define TESTS(test_) .test = (test_), .print = print_if_tested
-#define WIRE_RECORD struct wire_condition
+#define WIRE_RECORD struct lease_condition
 static const struct wire_table wire_condition_table = {
     .noun = "a condition", .check = check_condition, WIRE_ROWS(
-    WIRE_FIELD(TEXT, name, "name", LENIENT, "The node to test, except with `held` and `lock`.",
+    WIRE_FIELD(TEXT, path, "name", LENIENT, "The node to test, except with `held` and `lock`.",
                .print_when = tests_node),
     WIRE_FIELD(CUSTOM, test, "exists", LENIENT, "The node exists or, with false, is missing.",
-               TESTS(WIRE_IF_EXISTS), .codec = &truth_codec, .expected = "true or false"),
+               TESTS(LEASE_IF_EXISTS), .codec = &truth_codec, .expected = "true or false"),
     WIRE_FIELD(NUMBER, number, "generation", LENIENT,
-               "The node has this generation; 0: it is missing.", TESTS(WIRE_IF_GENERATION)),
+               "The node has this generation; 0: it is missing.", TESTS(LEASE_IF_GENERATION)),
     WIRE_FIELD(NUMBER, number, "instance", LENIENT, "The node is this instance.",
-               TESTS(WIRE_IF_INSTANCE), .min = 1),
+               TESTS(LEASE_IF_INSTANCE), .min = 1),
     WIRE_FIELD(CONTENT, content, "content", LENIENT, "The node has exactly this content.",
-               TESTS(WIRE_IF_CONTENT)),
+               TESTS(LEASE_IF_CONTENT)),
     WIRE_FIELD(CUSTOM, test, "locked", LENIENT,
                "The node's lock is held or in its lock-delay; with false, neither.",
-               TESTS(WIRE_IF_LOCKED), .codec = &truth_codec, .expected = "true or false"),
+               TESTS(LEASE_IF_LOCKED), .codec = &truth_codec, .expected = "true or false"),
     PARAMS_GUARD("lock", "held", "The request's session holds this lock.",
                  "The lock of this sequencer is still held.", guard_has_no_token,
-                 TESTS(WIRE_IF_HELD)))};
+                 TESTS(LEASE_IF_HELD)))};
 #undef WIRE_RECORD
 
 static bool check_condition(struct wire_parse *p, const struct wire_value *object, void *record)
 {
-    struct wire_condition *c = record;
+    struct lease_condition *c = record;
     assert(object != NULL); /* Only a method's parameters can be missing. */
     const struct wire_value *value = wire_first(object);
     for (uint32_t left = object->count; left > 0; left--, value = wire_next(value)) {
-        const enum wire_test test = wire_find_field(&wire_condition_table, value->name)->test;
+        const enum lease_test test = wire_find_field(&wire_condition_table, value->name)->test;
         if (test != 0 && c->test != 0) {
             return wire_refuse(p, "a condition tests one thing; write one condition for each");
         }
@@ -87,7 +87,7 @@ static bool check_condition(struct wire_parse *p, const struct wire_value *objec
             c->test = wire_is(value, WIRE_TYPE_FALSE) ? opposite_of(test) : test;
         }
     }
-    if (c->test == 0 || (c->name.data == NULL) != (c->test == WIRE_IF_HELD)) {
+    if (c->test == 0 || (c->path.data == NULL) != (c->test == LEASE_IF_HELD)) {
         return wire_refuse(p, "a condition has \"name\" and one of exists, generation, instance, "
                               "content and locked, or only \"held\" or \"lock\"");
     }
@@ -101,12 +101,12 @@ const enum operation wire_op_methods[WIRE_OP_METHODS] = {
 
 #define OP_WORDS "put, create, delete, set_acl or get"
 
-static bool refuse_op(struct wire_parse *p, struct wire_text op)
+static bool refuse_op(struct wire_parse *p, struct bytes op)
 {
-    wire_refuse(p, "\"op\" must be " OP_WORDS ", not \"%.*s\"", wire_quoted_size(op), op.data);
+    wire_refuse(p, "\"op\" must be " OP_WORDS ", not \"%.*s\"", wire_quoted_size(op), op.chars);
     const size_t prefix = strlen(WIRE_OP_PREFIX);
-    if (op.size > prefix && memcmp(op.data, WIRE_OP_PREFIX, prefix) == 0) {
-        op = wire_text_of(op.data + prefix, op.size - prefix);
+    if (op.size > prefix && memcmp(op.chars, WIRE_OP_PREFIX, prefix) == 0) {
+        op = bytes_of(op.chars + prefix, op.size - prefix);
     }
     const char *names[WIRE_OP_METHODS];
     for (size_t i = 0; i < WIRE_OP_METHODS; i++) {
@@ -118,7 +118,7 @@ static bool refuse_op(struct wire_parse *p, struct wire_text op)
 static bool take_operation(struct wire_parse *p, const struct wire_table *table,
                            const struct wire_value *object, void *record)
 {
-    struct wire_text op;
+    struct bytes op;
     if (!wire_json_text(wire_member(object, "op"), &op)) {
         return wire_refuse(p, "an operation is an object with \"op\", which is " OP_WORDS);
     }
@@ -208,9 +208,9 @@ static bool take_list(struct wire_parse *p, const struct wire_field *field,
     const uint32_t total = wire_count(wire_member(p->params, "if")) +
                            wire_count(wire_member(p->params, "then")) +
                            wire_count(wire_member(p->params, "else"));
-    if (total > WIRE_TXN_MAX) {
+    if (total > LEASE_TXN_MAX) {
         return wire_refuse(p, "a transaction has at most %d conditions and operations, not %u",
-                           WIRE_TXN_MAX, total);
+                           LEASE_TXN_MAX, total);
     }
     if (wire_take_list(p, field, value, record,
                        field->table == &operation_table ? take_operation : wire_take_element)) {
@@ -226,9 +226,9 @@ static bool take_list(struct wire_parse *p, const struct wire_field *field,
 
 static bool check_home(struct wire_parse *p, const struct wire_request *txn)
 {
-    struct wire_text name;
+    struct bytes name;
     for (uint32_t at = 0; wire_txn_next_name(txn, &at, &name);) {
-        if (wire_text_is(txn->home, name.data, name.size)) {
+        if (wire_text_is(txn->home, name.chars, name.size)) {
             return true;
         }
     }
@@ -249,28 +249,28 @@ static bool check_txn(struct wire_parse *p, const struct wire_value *params, voi
 #define WIRE_RECORD struct wire_request
 WIRE_PARAMS(OP_NODE_TXN, "Reads and writes several nodes atomically.", check_txn,
     PARAMS_COMMAND(OPTIONAL),
-    WIRE_LIST(wire_condition, conditions, "if", OPTIONAL, "The conditions.", .max = WIRE_TXN_MAX,
+    WIRE_LIST(wire_condition, conditions, "if", OPTIONAL, "The conditions.", .max = LEASE_TXN_MAX,
               .take = take_list),
     WIRE_LIST(operation, then, "then", LENIENT, "The operations to execute if all conditions hold.",
-              .max = WIRE_TXN_MAX, .take = take_list, .print = print_operations),
+              .max = LEASE_TXN_MAX, .take = take_list, .print = print_operations),
     WIRE_LIST(operation, otherwise, "else", OPTIONAL, "The operations to execute otherwise.",
-              .max = WIRE_TXN_MAX, .take = take_list, .print = print_operations),
+              .max = LEASE_TXN_MAX, .take = take_list, .print = print_operations),
     WIRE_FIELD(TEXT, home, "home", OPTIONAL,
                "In a group: one of the transaction's names, whose cell is the coordinator."),
     WIRE_LIST(wire_partner, partners, "sessions", OPTIONAL,
-              "In a group: the client's sessions in the other cells.", .max = WIRE_PARTNERS_MAX,
+              "In a group: the client's sessions in the other cells.", .max = GROUP_CELLS_MAX,
               .take = take_list));
 
 /* An operation has two positions in the iteration, for its node and for its guard's lock. */
 bool wire_txn_next_name(const struct wire_request *txn, uint32_t *at,
-                        struct wire_text *ret_name)
+                        struct bytes *ret_name)
 {
     const uint32_t of_operations = 2 * (txn->then_count + txn->otherwise_count);
     while (*at < of_operations) {
         const uint32_t i = *at / 2;
         const struct wire_request *r =
             i < txn->then_count ? &txn->then[i] : &txn->otherwise[i - txn->then_count];
-        *ret_name = *at % 2 == 0 ? r->name : r->guard.name;
+        *ret_name = *at % 2 == 0 ? r->name : r->guard.path;
         ++*at;
         if (ret_name->data != NULL) {
             return true;
@@ -279,8 +279,8 @@ bool wire_txn_next_name(const struct wire_request *txn, uint32_t *at,
     if (*at - of_operations >= txn->conditions_count) {
         return false;
     }
-    const struct wire_condition *c = &txn->conditions[*at - of_operations];
-    *ret_name = c->test == WIRE_IF_HELD ? c->guard.name : c->name;
+    const struct lease_condition *c = &txn->conditions[*at - of_operations];
+    *ret_name = c->test == LEASE_IF_HELD ? c->guard.path : c->path;
     ++*at;
     return true;
 }

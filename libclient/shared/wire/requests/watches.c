@@ -72,7 +72,7 @@ static bool check_watch(struct wire_parse *p, const struct wire_value *object, v
 {
     const struct wire_watch *w = record;
     (void)object;
-    return w->if_instance == WIRE_ANY || w->scope == WIRE_SCOPE_NODE ||
+    return w->if_instance == LEASE_ANY || w->scope == WIRE_SCOPE_NODE ||
            wire_refuse(p, "\"if_instance\" of a watch requires the scope \"node\"");
 }
 

@@ -28,7 +28,7 @@
 #include "libclient/lockd.h"
 #include "libclient/shared/wire/wire.h"
 
-#define ZERO ((struct wire_text){.data = "0000000000000000", .size = 16})
+#define ZERO ((struct bytes){.chars = "0000000000000000", .size = 16})
 
 /* -------------------------------------------------------------------- server */
 
@@ -62,14 +62,14 @@ static inline void print_event(const struct server *s, struct wire_buffer *out)
                                          .revision = revision,
                                          .first_revision = revision,
                                          .count = 1,
-                                         .name = {.data = "/ls/local/f", .size = 11},
-                                         .kind = WIRE_FILE,
+                                         .name = {.chars = "/ls/local/f", .size = 11},
+                                         .kind = LEASE_FILE,
                                          .instance = 7,
                                          .generation = 2,
                                          .size = 1,
                                          .wants_content = true,
                                          .has_content = true,
-                                         .content = {.data = "x", .size = 1}};
+                                         .content = {.chars = "x", .size = 1}};
         wire_print_event_head(out, s->watch);
         wire_print_event_tail(out, &event);
     }
@@ -83,10 +83,10 @@ static inline void add_results(const struct wire_request *txn, struct wire_resul
         const enum operation method = txn->then[i].method;
         ret_results[i] = (struct wire_result){
             .has_stat = method != OP_NODE_DELETE,
-            .stat = {.kind = WIRE_FILE, .instance = 7},
+            .stat = {.kind = LEASE_FILE, .instance = 7},
             .created = method == OP_NODE_CREATE,
             .has_content = method == OP_NODE_GET,
-            .content = {.data = "hello", .size = 5},
+            .content = {.chars = "hello", .size = 5},
         };
     }
     reply->succeeded = true;
@@ -100,36 +100,36 @@ static inline void print_result(struct server *s, const struct wire_request *r,
     static const char sequencer[] = "/ls/local/l:exclusive:7";
     const char *map = s->map, *name = s->name;
     const struct wire_status status = {.serving = true,
-                                       .cell = {.data = name, .size = strlen(name)},
+                                       .cell = {.chars = name, .size = strlen(name)},
                                        .role = ZERO,
                                        .cell_id = ZERO,
                                        .digest = ZERO,
                                        .epoch = 65537,
-                                       .group = {.data = "prod", .size = map != NULL ? 4 : 0},
+                                       .group = {.chars = "prod", .size = map != NULL ? 4 : 0},
                                        .group_epoch = map != NULL ? 1 : 0};
     struct wire_reply reply = {
         .id = r->id, .method = r->method, .has_position = true, .epoch = 65537, .slot = 3};
     reply.status = &status;
     reply.session = 0x5f;
-    reply.secret = (struct wire_text){.data = "0123456789abcdef0123456789abcdef", .size = 32};
+    reply.secret = (struct bytes){.chars = "0123456789abcdef0123456789abcdef", .size = 32};
     reply.lease_ms = 12000;
     reply.cache_ms = r->cache || r->method == OP_SESSION_KEEPALIVE ? s->cache_ms : 0;
     reply.cached = r->cache && r->method != OP_SESSION_OPEN;
     reply.token = 7;
-    reply.sequencer = (struct wire_text){.data = sequencer, .size = sizeof sequencer - 1};
+    reply.sequencer = (struct bytes){.chars = sequencer, .size = sizeof sequencer - 1};
     reply.has_stat = r->method == OP_NODE_PUT || r->method == OP_NODE_GET ||
                      r->method == OP_NODE_OPEN || r->method == OP_NODE_STAT ||
                      r->method == OP_NODE_CREATE || r->method == OP_NODE_SET_ACL;
-    reply.stat = (struct wire_stat){
-        .kind = WIRE_FILE, .instance = 7, .revision = 9, .size = 5, .lock_token = 7};
+    reply.stat = (struct lease_stat){
+        .kind = LEASE_FILE, .instance = 7, .revision = 9, .size = 5, .lock_token = 7};
     reply.stat.ephemeral = r->ephemeral;
     reply.has_content = r->method == OP_NODE_GET;
-    reply.content = (struct wire_text){.data = "hello", .size = 5};
-    if (map != NULL && r->name.size > 0 && memchr(r->name.data, '.', r->name.size) != NULL) {
-        reply.content = (struct wire_text){.data = map, .size = strlen(map)};
+    reply.content = (struct bytes){.chars = "hello", .size = 5};
+    if (map != NULL && r->name.size > 0 && memchr(r->name.chars, '.', r->name.size) != NULL) {
+        reply.content = (struct bytes){.chars = map, .size = strlen(map)};
     }
     reply.valid = r->method == OP_LOCK_CHECK && r->token == 7;
-    struct wire_result results[WIRE_TXN_MAX];
+    struct wire_result results[LEASE_TXN_MAX];
     if (r->method == OP_NODE_TXN) {
         add_results(r, results, &reply);
         s->commits++;
@@ -147,7 +147,7 @@ static inline void print_result(struct server *s, const struct wire_request *r,
 }
 
 /* False: close the connection. */
-static inline bool serve_line(struct server *s, int fd, struct wire_text line)
+static inline bool serve_line(struct server *s, int fd, struct bytes line)
 {
     struct wire_memory memory = {.root = NULL};
     struct wire_buffer out = {.data = NULL};
@@ -155,7 +155,7 @@ static inline bool serve_line(struct server *s, int fd, struct wire_text line)
     struct wire_refusal refusal;
     bool go_on = wire_parse_request(&memory, line, &r, &refusal);
     const bool busy = go_on && r.method == OP_LOCK_ACQUIRE && r.name.size > 4 &&
-                      memcmp(r.name.data + r.name.size - 4, "busy", 4) == 0;
+                      memcmp(r.name.chars + r.name.size - 4, "busy", 4) == 0;
     const bool muted = go_on && s->mute && r.method == OP_SESSION_KEEPALIVE;
     if (go_on && r.method != OP_CELL_STATUS && atomic_exchange(&s->hang_up, false)) {
         go_on = false;
@@ -190,7 +190,7 @@ static inline void serve(struct server *s, int fd, char *buffer)
             const size_t line = (size_t)(end - buffer);
             pthread_mutex_lock(&s->serving);
             const bool go_on =
-                serve_line(s, fd, (struct wire_text){.data = buffer, .size = line});
+                serve_line(s, fd, (struct bytes){.chars = buffer, .size = line});
             pthread_mutex_unlock(&s->serving);
             if (!go_on) {
                 return;

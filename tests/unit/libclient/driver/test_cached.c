@@ -204,14 +204,14 @@ static void test_by_hand(void **state)
 
 enum { READERS = 4, READS = 2000 };
 
-struct reader {
+struct reading {
     struct lockd_client *client;
     struct lockd_read_options options;
 };
 
 static void *read_much(void *context)
 {
-    const struct reader *r = context;
+    const struct reading *r = context;
     struct lockd_answer *held = NULL;
     for (int i = 0; i < READS; i++) {
         struct lockd_answer *answer = NULL;
@@ -234,7 +234,7 @@ static void test_many_threads(void **state)
     struct lockd_client *client = client_of(&s, "127.0.0.1");
     assert_int_equal(lockd_client_start(client), LOCKD_OK);
     struct lockd_session *session = open_caching(client);
-    struct reader r = {.client = client,
+    struct reading r = {.client = client,
                        .options = {.size = sizeof r.options, .session = session}};
     for (int i = 0; i < READERS; i++) {
         assert_int_equal(pthread_create(&threads[i], NULL, read_much, &r), 0);

@@ -98,9 +98,9 @@ static void test_plain_names(void **state)
     const struct lockd_client plain = {.plain_names = true}, strict = {.plain_names = false};
     struct client_name full;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        const struct wire_text given = client_text(rows[i].given);
+        const struct bytes given = client_text(rows[i].given);
         assert_string_equal(client_full_name(&plain, rows[i].given, &full), rows[i].full);
-        assert_string_equal(client_full_text(&plain, given, /* is_prefix= */ true, &full).data,
+        assert_string_equal(client_full_text(&plain, given, /* is_prefix= */ true, &full).chars,
                             rows[i].as_prefix);
         assert_ptr_equal(client_full_name(&strict, rows[i].given, &full), rows[i].given);
     }

@@ -193,7 +193,7 @@ static void test_transactions(void **state)
     (void)state;
     struct world w;
     world_begin(&w);
-    struct lockd_op ops[WIRE_TXN_MAX + 1];
+    struct lockd_op ops[LEASE_TXN_MAX + 1];
     for (size_t i = 0; i < sizeof ops / sizeof *ops; i++) {
         ops[i] = OP(.type = LOCKD_GET, .name = F);
     }
@@ -203,8 +203,8 @@ static void test_transactions(void **state)
         enum lockd_rc rc;
     } cases[] = {
         {{.then = ops, .then_count = 1}, LOCKD_OK},
-        {{.then = ops, .then_count = WIRE_TXN_MAX}, LOCKD_OK},
-        {{.then = ops, .then_count = WIRE_TXN_MAX + 1}, LOCKD_E_INVALID},
+        {{.then = ops, .then_count = LEASE_TXN_MAX}, LOCKD_OK},
+        {{.then = ops, .then_count = LEASE_TXN_MAX + 1}, LOCKD_E_INVALID},
         {{.then = ops, .then_count = SIZE_MAX}, LOCKD_E_INVALID},
         {{.then = ops, .then_count = 100, .otherwise = ops, .otherwise_count = 28}, LOCKD_OK},
         {{.then = ops, .then_count = 100, .otherwise = ops, .otherwise_count = 29},

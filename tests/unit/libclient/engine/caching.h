@@ -9,17 +9,17 @@
 
 enum { CACHE_MS = 3000, CACHE_HERE_MS = 2970 /* The client's count, less the drift. */ };
 
-static inline struct wire_text text(const char *word)
+static inline struct bytes text(const char *word)
 {
-    return (struct wire_text){.data = word, .size = strlen(word)};
+    return (struct bytes){.chars = word, .size = strlen(word)};
 }
 
 static inline struct wire_request read_request(enum operation method, const char *name)
 {
     return (struct wire_request){.method = method,
                                  .name = text(name),
-                                 .if_generation = WIRE_ANY,
-                                 .if_instance = WIRE_ANY,
+                                 .if_generation = LEASE_ANY,
+                                 .if_instance = LEASE_ANY,
                                  .cache = true};
 }
 
@@ -34,8 +34,8 @@ static inline void expect_and_save(struct world *w, enum operation method,
 {
     ret_saved->r = expect(w, method);
     assert_true(ret_saved->r.id.size <= sizeof ret_saved->id);
-    memcpy(ret_saved->id, ret_saved->r.id.data, ret_saved->r.id.size);
-    ret_saved->r.id.data = ret_saved->id;
+    memcpy(ret_saved->id, ret_saved->r.id.chars, ret_saved->r.id.size);
+    ret_saved->r.id.chars = ret_saved->id;
 }
 
 /* Opens a session with a cache.  Both leases begin now. */
@@ -61,7 +61,7 @@ static inline struct lockd_session *open_caching(struct world *w, uint64_t cache
         .revision = 10,
         .slot = 10,
         .session = SESSION_ID + w->sessions_opened++,
-        .secret = {.data = CREDENTIAL_SECRET, .size = WIRE_SECRET},
+        .secret = {.chars = CREDENTIAL_SECRET, .size = WIRE_SECRET},
         .lease_ms = LEASE_MS,
         .cache_ms = cache_ms,
     };
@@ -100,9 +100,9 @@ static inline struct wire_reply cacheable_reply(const struct wire_request *to,
         .slot = revision,
         .position = 1,
         .has_stat = true,
-        .stat = {.kind = WIRE_FILE,
+        .stat = {.kind = LEASE_FILE,
                  .instance = 7,
-                 .generation = revision,
+                 .content_generation = revision,
                  .revision = revision,
                  .lock_generation = 3,
                  .lock_token = 9},
@@ -172,7 +172,7 @@ static inline bool is_cached(struct world *w, struct lockd_session *s, const cha
 }
 
 static inline void invalidate(struct world *w, uint64_t session, uint64_t number,
-                              const struct wire_text *names, uint32_t count)
+                              const struct bytes *names, uint32_t count)
 {
     const struct wire_notification n = {.notice = WIRE_CACHE_INVALIDATE,
                                         .session = session,
@@ -185,7 +185,7 @@ static inline void invalidate(struct world *w, uint64_t session, uint64_t number
 static inline void invalidate_name(struct world *w, uint64_t session, uint64_t number,
                                    const char *name)
 {
-    const struct wire_text names[] = {text(name)};
+    const struct bytes names[] = {text(name)};
     invalidate(w, session, number, names, 1);
 }
 

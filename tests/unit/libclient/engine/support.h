@@ -109,8 +109,8 @@ static inline void flush(struct world *w)
         w->link = 0; /* The driver closes it. */
     }
     while (w->link != 0 && engine_request(w->engine)->output.size > 0) {
-        const struct wire_text output = engine_request(w->engine)->output;
-        wire_append(&w->sent, output.data, output.size);
+        const struct bytes output = engine_request(w->engine)->output;
+        wire_append(&w->sent, output.chars, output.size);
         engine_sent(w->engine, w->now_ms, w->link, output.size);
         deliver(w);
     }
@@ -189,10 +189,10 @@ static inline bool next_request(struct world *w, struct wire_request *ret_reques
         return false;
     }
     struct wire_refusal refusal;
-    const struct wire_text line = {.data = from, .size = (size_t)(newline - from)};
+    const struct bytes line = {.chars = from, .size = (size_t)(newline - from)};
     w->taken += line.size + 1;
     if (!wire_parse_request(&w->memory, line, ret_request, &refusal)) {
-        fail_msg("%.*s: %s", (int)line.size, line.data, refusal.detail);
+        fail_msg("%.*s: %s", (int)line.size, line.chars, refusal.detail);
     }
     return true;
 }
@@ -235,16 +235,16 @@ static inline void reply_error(struct world *w, const struct wire_request *to,
 static inline void reply_status(struct world *w, const struct wire_request *to, bool serving,
                                 const char *master, uint64_t epoch)
 {
-    const struct wire_text zero = {.data = "0000000000000000", .size = 16};
+    const struct bytes zero = {.chars = "0000000000000000", .size = 16};
     const struct wire_status status = {
-        .version = {.data = "1", .size = 1},
-        .cell = {.data = "test", .size = 4},
+        .version = {.chars = "1", .size = 1},
+        .cell = {.chars = "test", .size = 4},
         .cell_id = zero,
         .replica = 1,
-        .role = {.data = "master", .size = 6},
+        .role = {.chars = "master", .size = 6},
         .serving = serving,
         .master = master == NULL ? 0 : 2,
-        .master_address = {.data = master, .size = master == NULL ? 0 : strlen(master)},
+        .master_address = {.chars = master, .size = master == NULL ? 0 : strlen(master)},
         .epoch = epoch,
         .digest = zero,
     };
@@ -269,8 +269,8 @@ static inline void notify_event(struct world *w, uint64_t watch, struct wire_eve
 {
     event.name = event.name.data != NULL || event.change == WIRE_GAP
                      ? event.name
-                     : (struct wire_text){.data = "/ls/local/f", .size = 11};
-    event.kind = event.change == WIRE_GAP ? WIRE_KIND_NONE : WIRE_FILE;
+                     : (struct bytes){.chars = "/ls/local/f", .size = 11};
+    event.kind = event.change == WIRE_GAP ? LEASE_KIND_NONE : LEASE_FILE;
     const struct wire_notification n = {
         .notice = WIRE_WATCH_EVENT, .watch = watch, .event = event};
     notify(w, &n);
@@ -287,13 +287,13 @@ static inline void reply_ok_at(struct world *w, const struct wire_request *to, u
 {
     struct wire_reply r = {
         .has_position = true, .epoch = 65537, .revision = slot, .slot = slot, .position = 1};
-    static const struct wire_result results[WIRE_TXN_MAX];
+    static const struct wire_result results[LEASE_TXN_MAX];
     char sequencer[128];
-    const bool is_shared = to->mode == WIRE_SHARED;
+    const bool is_shared = to->mode == LEASE_SHARED;
     switch (to->method) {
     case OP_SESSION_OPEN:
         r.session = SESSION_ID + w->sessions_opened++;
-        r.secret = (struct wire_text){.data = CREDENTIAL_SECRET, .size = WIRE_SECRET};
+        r.secret = (struct bytes){.chars = CREDENTIAL_SECRET, .size = WIRE_SECRET};
         r.lease_ms = to->lease_ms;
         break;
     case OP_SESSION_KEEPALIVE:
@@ -301,21 +301,21 @@ static inline void reply_ok_at(struct world *w, const struct wire_request *to, u
         break;
     case OP_LOCK_ACQUIRE:
         r.token = 100 + slot;
-        snprintf(sequencer, sizeof sequencer, "%.*s:%s:%llu", (int)to->name.size, to->name.data,
+        snprintf(sequencer, sizeof sequencer, "%.*s:%s:%llu", (int)to->name.size, to->name.chars,
                  is_shared ? "shared" : "exclusive", (unsigned long long)r.token);
-        r.sequencer = (struct wire_text){.data = sequencer, .size = strlen(sequencer)};
+        r.sequencer = (struct bytes){.chars = sequencer, .size = strlen(sequencer)};
         break;
     case OP_NODE_GET:
         r.has_content = true;
-        r.content = (struct wire_text){.data = "hello", .size = 5};
-        r.stat.kind = WIRE_FILE;
+        r.content = (struct bytes){.chars = "hello", .size = 5};
+        r.stat.kind = LEASE_FILE;
         r.has_stat = true;
         break;
     case OP_NODE_OPEN:
     case OP_NODE_PUT:
     case OP_NODE_CREATE:
     case OP_NODE_STAT:
-        r.stat = (struct wire_stat){.kind = WIRE_FILE, .instance = 7};
+        r.stat = (struct lease_stat){.kind = LEASE_FILE, .instance = 7};
         r.stat.ephemeral = to->method == OP_NODE_OPEN && to->ephemeral;
         r.has_stat = true;
         break;
@@ -329,7 +329,7 @@ static inline void reply_ok_at(struct world *w, const struct wire_request *to, u
         break;
     case OP_NODE_GET_ACL:
         r.has_acl = true;
-        r.acl[1] = (struct wire_text){.data = "admins", .size = 6};
+        r.acl[1] = (struct bytes){.chars = "admins", .size = 6};
         break;
     case OP_NONE:
     case OP_NODE_LIST:
@@ -423,7 +423,7 @@ static inline void reconnect_to_master(struct world *w)
 /* Reconnects to the master of a cell with a different id, as after a wipe or a restore. */
 static inline void reconnect_to_new_cell(struct world *w)
 {
-    const struct wire_text id = {.data = "0000000000000002", .size = 16};
+    const struct bytes id = {.chars = "0000000000000002", .size = 16};
     const struct wire_status status = {.serving = true, .epoch = 1, .cell_id = id, .digest = id};
     await_link_request(w);
     connect_link(w);
@@ -461,11 +461,11 @@ static inline struct lockd_session *open_session(struct world *w)
 static inline void put(struct world *w, struct lockd_session *session, struct outcome *o)
 {
     const struct wire_request r = {.method = OP_NODE_PUT,
-                                   .name = {.data = "/ls/local/f", .size = 11},
+                                   .name = {.chars = "/ls/local/f", .size = 11},
                                    .has_content = true,
-                                   .content = {.data = "x", .size = 1},
-                                   .if_generation = WIRE_ANY,
-                                   .if_instance = WIRE_ANY};
+                                   .content = {.chars = "x", .size = 1},
+                                   .if_generation = LEASE_ANY,
+                                   .if_instance = LEASE_ANY};
     assert_int_equal(engine_call(w->engine, w->now_ms, session, &r, 5000, done, o), LOCKD_OK);
     flush(w);
 }

@@ -144,7 +144,7 @@ static void test_invalidated(void **state)
 
     /* Only one acknowledgement is under way.  The next one covers all invalidations received
      * since. */
-    const struct wire_text names[] = {text("/ls/test"), text("/ls/test/none")};
+    const struct bytes names[] = {text("/ls/test"), text("/ls/test/none")};
     invalidate(w, SESSION_ID, 2, names, 2);
     assert_false(is_cached(w, s, "/ls/local"));
     invalidate(w, SESSION_ID, 3, NULL, 0);

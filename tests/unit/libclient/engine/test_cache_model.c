@@ -25,7 +25,7 @@ static uint64_t chance(uint64_t bound)
 
 /* A queue of lines under way in one direction. */
 struct pipe {
-    struct wire_text lines[QUEUE];
+    struct bytes lines[QUEUE];
     size_t first, count;
 };
 
@@ -60,12 +60,12 @@ static void push(struct pipe *p, const void *data, size_t size)
     char *copy = test_malloc(size);
     memcpy(copy, data, size);
     assert_true(p->count < QUEUE);
-    p->lines[(p->first + p->count++) % QUEUE] = (struct wire_text){.data = copy, .size = size};
+    p->lines[(p->first + p->count++) % QUEUE] = (struct bytes){.chars = copy, .size = size};
 }
 
-static struct wire_text shift(struct pipe *p)
+static struct bytes shift(struct pipe *p)
 {
-    const struct wire_text line = p->lines[p->first];
+    const struct bytes line = p->lines[p->first];
     p->first = (p->first + 1) % QUEUE;
     p->count--;
     return line;
@@ -74,7 +74,7 @@ static struct wire_text shift(struct pipe *p)
 static void empty(struct pipe *p)
 {
     while (p->count > 0) {
-        test_free((void *)(uintptr_t)shift(p).data);
+        test_free((void *)(uintptr_t)shift(p).chars);
     }
 }
 
@@ -88,9 +88,9 @@ static bool is_absent(uint64_t version)
 static void move(struct pipe *from, struct pipe *to)
 {
     while (from->count > 0) {
-        const struct wire_text line = shift(from);
-        push(to, line.data, line.size);
-        test_free((void *)(uintptr_t)line.data);
+        const struct bytes line = shift(from);
+        push(to, line.chars, line.size);
+        test_free((void *)(uintptr_t)line.chars);
     }
 }
 
@@ -104,7 +104,7 @@ static void send_reply(struct model *m, struct wire_buffer *b, bool late)
 static void send_invalidation(struct model *m, int name)
 {
     struct wire_buffer b = {.data = NULL};
-    const struct wire_text whole = text(whole_names[name]);
+    const struct bytes whole = text(whole_names[name]);
     const struct wire_notification n = {.notice = WIRE_CACHE_INVALIDATE,
                                         .session = SESSION_ID,
                                         .number = ++m->cell.invalidations,
@@ -192,14 +192,14 @@ static void bind(struct model *m)
     memset(c->caches, 0, sizeof c->caches);
 }
 
-static int name_of(struct wire_text name)
+static int name_of(struct bytes name)
 {
     for (int i = 0; i < NAMES; i++) {
-        if (name.size == strlen(names[i]) && memcmp(name.data, names[i], name.size) == 0) {
+        if (name.size == strlen(names[i]) && memcmp(name.chars, names[i], name.size) == 0) {
             return i;
         }
     }
-    fail_msg("%.*s", (int)name.size, name.data);
+    fail_msg("%.*s", (int)name.size, name.chars);
     return 0;
 }
 
@@ -218,17 +218,17 @@ static void read_node(struct model *m, const struct wire_request *r, struct wire
     }
     snprintf(content, 32, "%llu", (unsigned long long)c->versions[name]);
     reply->has_stat = true;
-    reply->stat = (struct wire_stat){.kind = WIRE_FILE, .generation = c->versions[name]};
+    reply->stat = (struct lease_stat){.kind = LEASE_FILE, .content_generation = c->versions[name]};
     reply->has_content = r->method == OP_NODE_GET;
     reply->content = text(content);
 }
 
-static void answer(struct model *m, struct wire_text line)
+static void answer(struct model *m, struct bytes line)
 {
     struct cell *c = &m->cell;
     struct wire_request r;
     struct wire_refusal refusal;
-    const struct wire_text zero = {.data = "0000000000000000", .size = 16};
+    const struct bytes zero = {.chars = "0000000000000000", .size = 16};
     const struct wire_status status = {.serving = true,
                                        .role = text("master"),
                                        .cell_id = zero,
@@ -236,7 +236,7 @@ static void answer(struct model *m, struct wire_text line)
                                        .epoch = c->epoch << 16 | 1};
     char content[32] = "";
     if (!wire_parse_request(&m->w->memory, line, &r, &refusal)) {
-        fail_msg("%.*s: %s", (int)line.size, line.data, refusal.detail);
+        fail_msg("%.*s: %s", (int)line.size, line.chars, refusal.detail);
     }
     struct wire_reply reply = {.id = r.id,
                                .method = r.method,
@@ -381,9 +381,9 @@ static void drive(struct model *m)
 static void deliver_up(struct model *m)
 {
     if (m->up.count > 0 && m->w->link != 0) {
-        const struct wire_text line = shift(&m->up);
+        const struct bytes line = shift(&m->up);
         answer(m, line);
-        test_free((void *)(uintptr_t)line.data);
+        test_free((void *)(uintptr_t)line.chars);
     }
 }
 
@@ -391,9 +391,9 @@ static void deliver_down(struct model *m)
 {
     struct world *w = m->w;
     if (m->down.count > 0 && w->link != 0 && engine_request(w->engine)->link == w->link) {
-        const struct wire_text line = shift(&m->down);
-        engine_received(w->engine, w->now_ms, w->link, line.data, line.size);
-        test_free((void *)(uintptr_t)line.data);
+        const struct bytes line = shift(&m->down);
+        engine_received(w->engine, w->now_ms, w->link, line.chars, line.size);
+        test_free((void *)(uintptr_t)line.chars);
         take_output(m);
     }
 }

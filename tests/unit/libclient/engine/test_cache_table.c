@@ -47,9 +47,9 @@ static void *failing_realloc(void *block, size_t size)
 #undef malloc
 #undef realloc
 
-static struct wire_text text(const char *word)
+static struct bytes text(const char *word)
 {
-    return (struct wire_text){.data = word, .size = strlen(word)};
+    return (struct bytes){.chars = word, .size = strlen(word)};
 }
 
 static struct answer *answer_of(const char *content, uint64_t instance)
@@ -57,7 +57,7 @@ static struct answer *answer_of(const char *content, uint64_t instance)
     const struct wire_reply reply = {.has_position = true,
                                      .revision = 5,
                                      .has_stat = true,
-                                     .stat = {.kind = WIRE_FILE, .instance = instance},
+                                     .stat = {.kind = LEASE_FILE, .instance = instance},
                                      .has_content = content != NULL,
                                      .content = text(content == NULL ? "" : content)};
     return answer_for_cache(LOCKD_OK, &reply);
@@ -65,7 +65,7 @@ static struct answer *answer_of(const char *content, uint64_t instance)
 
 static const char *content_of(struct cache_table *table, const char *name)
 {
-    struct answer **found = cache_table_lookup(table, text(name), /* is_get= */ true, WIRE_ANY);
+    struct answer **found = cache_table_lookup(table, text(name), /* is_get= */ true, LEASE_ANY);
     return found == NULL ? NULL : (*found)->public.content;
 }
 
@@ -123,10 +123,10 @@ static void test_replaced(void **state)
     (void)state;
     struct cache_table table = {.bytes = 0};
     cache_table_put(&table, text("/ls/local/f"), true, answer_of("one", 1));
-    assert_non_null(cache_table_lookup(&table, text("/ls/local/f"), false, WIRE_ANY));
+    assert_non_null(cache_table_lookup(&table, text("/ls/local/f"), false, LEASE_ANY));
     cache_table_put(&table, text("/ls/local/f"), true, answer_of("two", 2));
     assert_string_equal(content_of(&table, "/ls/local/f"), "two");
-    struct answer **stat = cache_table_lookup(&table, text("/ls/local/f"), false, WIRE_ANY);
+    struct answer **stat = cache_table_lookup(&table, text("/ls/local/f"), false, LEASE_ANY);
     assert_int_equal((*stat)->public.stat.instance, 2);
     /* The content may have changed since, so a newer stat replaces the get. */
     cache_table_put(&table, text("/ls/local/f"), false, answer_of(NULL, 3));
@@ -174,7 +174,7 @@ static void test_out_of_memory(void **state)
         for (int i = 0; i < 100; i++) {
             snprintf(name, sizeof name, "/ls/local/%d", i);
             cache_table_put(&table, text(name), true, answer_of(name, 1));
-            (void)cache_table_lookup(&table, text(name), false, WIRE_ANY);
+            (void)cache_table_lookup(&table, text(name), false, LEASE_ANY);
         }
         fail_after = 0;
         cache_table_check(&table);
@@ -218,7 +218,7 @@ static void test_stat_without_more(void **state)
     const struct wire_quota quota = {.name = text("/ls/local/d"), .nodes = 3};
     const struct wire_reply reply = {.has_position = true,
                                      .has_stat = true,
-                                     .stat = {.kind = WIRE_DIRECTORY, .instance = 7},
+                                     .stat = {.kind = LEASE_DIRECTORY, .instance = 7},
                                      .owner = text("ann"),
                                      .ttl_ms = 5000,
                                      .quota = &quota,

@@ -10,9 +10,9 @@ enum { ONE = 1, OTHER = 2 }; /* Threads. */
 static struct wire_request delete_request(void)
 {
     return (struct wire_request){.method = OP_NODE_DELETE,
-                                 .name = {.data = "/ls/test/l", .size = 10},
-                                 .if_generation = WIRE_ANY,
-                                 .if_instance = WIRE_ANY};
+                                 .name = {.chars = "/ls/test/l", .size = 10},
+                                 .if_generation = LEASE_ANY,
+                                 .if_instance = LEASE_ANY};
 }
 
 struct scene {
@@ -71,7 +71,7 @@ static void test_own_lock_ends_before_the_delete(void **state)
 {
     struct scene *x = *state;
     const struct wire_request r = submit(x, ONE, delete_request());
-    assert_int_equal(r.if_instance, WIRE_ANY);
+    assert_int_equal(r.if_instance, LEASE_ANY);
     assert_int_equal(engine_lock_valid_until_ms(x->lock), 0);
     reply_ok(x->w, &r);
     assert_int_equal(engine_lock_valid_until_ms(x->lock), 0);
@@ -92,8 +92,8 @@ static void test_guard_or_owner_names_the_lock(void **state)
 {
     struct scene *x = *state;
     struct wire_request guarded = delete_request(), owned = delete_request();
-    guarded.guard = (struct wire_guard){
-        .name = guarded.name, .mode = WIRE_EXCLUSIVE, .token = engine_lock_token(x->lock)};
+    guarded.guard = (struct lease_guard){
+        .path = guarded.name, .mode = LEASE_EXCLUSIVE, .token = engine_lock_token(x->lock)};
     owned.handle = ONE;
     const struct wire_request requests[] = {guarded, owned};
     for (size_t i = 0; i < 2; i++) {
@@ -118,7 +118,7 @@ static void test_transaction_counts_by_its_list(void **state)
     assert_int_equal(r.otherwise[0].if_instance, WIRE_NUMBER_MAX);
     reply(x->w, &r,
           (struct wire_reply){.error = WIRE_STALE_HANDLE,
-                              .refused_part = {.data = "else", .size = 4}});
+                              .refused_part = {.chars = "else", .size = 4}});
     assert_int_equal(x->deleted.rc, LOCKD_E_LOCKED);
 
     static const struct wire_result result;
@@ -138,8 +138,8 @@ static void test_next_task_of_the_thread_keeps_its_lock(void **state)
     const struct lockd_lock *next = acquire(x->w, x->s, LOCKD_FOR_EVER, &o);
     struct wire_request waiting = expect(x->w, OP_LOCK_ACQUIRE);
     char id[24];
-    memcpy(id, waiting.id.data, waiting.id.size);
-    waiting.id.data = id;
+    memcpy(id, waiting.id.chars, waiting.id.size);
+    waiting.id.chars = id;
     waiting.name = delete_request().name;
     engine_lock_free(x->lock, x->w->now_ms);
     (void)expect(x->w, OP_LOCK_RELEASE);
@@ -160,8 +160,8 @@ static struct wire_request wait_behind(struct scene *x, struct outcome *o, char 
                                     done, o, NULL),
                      LOCKD_OK);
     struct wire_request waiting = expect(x->w, OP_LOCK_ACQUIRE);
-    memcpy(id, waiting.id.data, waiting.id.size);
-    waiting.id.data = id;
+    memcpy(id, waiting.id.chars, waiting.id.size);
+    waiting.id.chars = id;
     return waiting;
 }
 
@@ -172,7 +172,7 @@ static void test_waiter_creates_the_node_again(void **state)
     char id[24];
     struct wire_request waiting = wait_behind(x, &o, id);
     struct wire_request r = submit(x, ONE, delete_request());
-    assert_int_equal(r.if_instance, WIRE_ANY);
+    assert_int_equal(r.if_instance, LEASE_ANY);
     reply_error(x->w, &waiting, WIRE_NO_NODE);
     reply_ok(x->w, &r);
     r = expect(x->w, OP_LOCK_ACQUIRE);

@@ -29,13 +29,13 @@ static void test_campaign(void **state)
     struct lockd_lock *lock = campaign(w, s, 2000, &o);
     struct wire_request r = expect(w, OP_LOCK_ACQUIRE);
     assert_true(r.create);
-    assert_int_equal(r.mode, WIRE_EXCLUSIVE);
+    assert_int_equal(r.mode, LEASE_EXCLUSIVE);
     reply_ok(w, &r);
     assert_int_equal(o.times, 0);
     assert_false(engine_lock_held(lock)); /* The value isn't written yet. */
     r = expect(w, OP_NODE_PUT);
     assert_int_equal(r.name.size, 11);
-    assert_memory_equal(r.content.data, "me", 2);
+    assert_memory_equal(r.content.chars, "me", 2);
     assert_int_equal(r.request, 2);
     assert_int_equal(r.ack_floor, 1);
     reply_ok(w, &r);
@@ -47,7 +47,7 @@ static void test_campaign(void **state)
 
     assert_int_equal(engine_proclaim(lock, w->now_ms, "still", 5, 1000, done, &o), LOCKD_OK);
     r = expect(w, OP_NODE_PUT);
-    assert_memory_equal(r.content.data, "still", 5);
+    assert_memory_equal(r.content.chars, "still", 5);
     reply_ok(w, &r);
     assert_int_equal(engine_release(lock, w->now_ms, 1000, done, &o), LOCKD_OK);
     assert_int_equal(engine_proclaim(lock, w->now_ms, "late", 4, 1000, done, &o),
@@ -280,14 +280,14 @@ static void reply_file_with_acl(struct world *w, const struct wire_request *r,
           (struct wire_reply){.has_position = true,
                               .revision = revision,
                               .has_stat = true,
-                              .stat = {.kind = WIRE_FILE,
+                              .stat = {.kind = LEASE_FILE,
                                        .instance = 7,
                                        .lock_token = token,
                                        .acl_generation = acl_generation,
                                        .revision = changed,
                                        .size = strlen(content)},
                               .has_content = true,
-                              .content = {.data = content, .size = strlen(content)}});
+                              .content = {.chars = content, .size = strlen(content)}});
 }
 
 static void reply_file(struct world *w, const struct wire_request *r, uint64_t revision,
@@ -309,11 +309,11 @@ static void event_of(struct world *w, uint64_t id, enum wire_change change, uint
                                      .generation = 2,
                                      .size = change == WIRE_WRITTEN ? size + 1 : 0,
                                      .session = 1,
-                                     .mode = WIRE_EXCLUSIVE,
+                                     .mode = LEASE_EXCLUSIVE,
                                      .token = token,
                                      .wants_content = true,
                                      .has_content = content != NULL,
-                                     .content = {.data = content, .size = size}});
+                                     .content = {.chars = content, .size = size}});
 }
 
 /* Begins to observe at revision 10, without a leader.  Returns the id of the watch. */
@@ -407,9 +407,9 @@ static void test_observe_changed_acl(void **state)
         assert_int_equal(r.watches[0].from, 24);
         char add_id[32]; /* The next request overwrites it. */
         struct wire_request add = {.method = r.method,
-                                   .id = {.data = add_id, .size = r.id.size}};
+                                   .id = {.chars = add_id, .size = r.id.size}};
         assert_true(r.id.size <= sizeof add_id);
-        memcpy(add_id, r.id.data, r.id.size);
+        memcpy(add_id, r.id.chars, r.id.size);
         advance(w, 50);
         r = expect(w, OP_NODE_GET); /* An answer before the watch is set doesn't count. */
         reply_file_with_acl(w, &r, 30, 25, 28, "old", /* acl_generation= */ 1);
@@ -465,7 +465,7 @@ static void test_observe_reads_again(void **state)
                                      .first_revision = 42,
                                      .count = 3,
                                      .session = 1,
-                                     .mode = WIRE_EXCLUSIVE,
+                                     .mode = LEASE_EXCLUSIVE,
                                      .token = 43});
     r = expect(w, OP_NODE_GET);
     reply_file(w, &r, 45, 0, 44, "gone");

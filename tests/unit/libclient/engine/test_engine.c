@@ -46,9 +46,9 @@ static void test_unsent_at_deadline(void **state)
     reply_ok(w, &r);
 
     const struct wire_request request = {.method = OP_NODE_DELETE,
-                                         .name = {.data = "/ls/local/f", .size = 11},
-                                         .if_generation = WIRE_ANY,
-                                         .if_instance = WIRE_ANY};
+                                         .name = {.chars = "/ls/local/f", .size = 11},
+                                         .if_generation = LEASE_ANY,
+                                         .if_instance = LEASE_ANY};
     assert_int_equal(engine_call(w->engine, w->now_ms, /* session= */ NULL, &request,
                                  /* timeout_ms= */ 10, done, &late),
                      LOCKD_OK);
@@ -78,7 +78,7 @@ static void test_half_sent(void **state)
     }
     connect_link(w);
     const struct wire_request r = expect(w, OP_CELL_STATUS);
-    const struct wire_text zero = {.data = "0000000000000000", .size = 16};
+    const struct bytes zero = {.chars = "0000000000000000", .size = 16};
     const struct wire_status status = {
         .serving = true, .epoch = 65537, .cell_id = zero, .digest = zero};
     struct wire_buffer b = {.data = NULL};
@@ -296,11 +296,11 @@ static void test_window_of_bytes(void **state)
     static char content[ENGINE_COMMAND_BYTES / PUTS];
     memset(content, 'x', sizeof content);
     const struct wire_request large = {.method = OP_NODE_PUT,
-                                       .name = {.data = "/ls/local/f", .size = 11},
+                                       .name = {.chars = "/ls/local/f", .size = 11},
                                        .has_content = true,
-                                       .content = {.data = content, .size = sizeof content},
-                                       .if_generation = WIRE_ANY,
-                                       .if_instance = WIRE_ANY};
+                                       .content = {.chars = content, .size = sizeof content},
+                                       .if_generation = LEASE_ANY,
+                                       .if_instance = LEASE_ANY};
     struct world *w = world_new("10.0.0.1");
     struct outcome o = {.times = 0};
     struct wire_request r;
@@ -313,7 +313,7 @@ static void test_window_of_bytes(void **state)
     for (unsigned i = 0; i < 2; i++) {
         struct wire_request first = expect(w, OP_NODE_PUT);
         char id[32];
-        first.id.data = memcpy(id, first.id.data, first.id.size);
+        first.id.chars = memcpy(id, first.id.chars, first.id.size);
         expect_nothing(w);
         put(w, other, &o);
         r = expect(w, OP_NODE_PUT);
@@ -377,9 +377,9 @@ static void test_reads(void **state)
     struct world *w = world_new("10.0.0.1");
     struct outcome o = {.times = 0};
     const struct wire_request get = {.method = OP_NODE_GET,
-                                     .name = {.data = "/ls/local/f", .size = 11},
-                                     .if_generation = WIRE_ANY,
-                                     .if_instance = WIRE_ANY};
+                                     .name = {.chars = "/ls/local/f", .size = 11},
+                                     .if_generation = LEASE_ANY,
+                                     .if_instance = LEASE_ANY};
     assert_int_equal(engine_call(w->engine, w->now_ms, NULL, &get, 5000, done, &o), LOCKD_OK);
     connect_to_master(w);
     for (int i = 0; i < 3; i++) {
@@ -410,7 +410,7 @@ static void test_any_order_of_members(void **state)
         "{\"jsonrpc\":\"2.0\",\"method\":\"id\",\"params\":{\"id\":%.*s}}\n"
         "\n{\"error\":{\"code\":-32000,\"message\":\"\\\"id\\\":7,\",\"data\":{\"id\":3,"
         "\"code\":\"no_node\"}}, \"jsonrpc\":\"2.0\", \"id\" : %.*s}\n",
-        (int)r.id.size, r.id.data, (int)r.id.size, r.id.data);
+        (int)r.id.size, r.id.chars, (int)r.id.size, r.id.chars);
     for (int i = 0; i < size; i++) { /* Byte by byte. */
         engine_received(w->engine, w->now_ms, w->link, line + i, 1);
     }
@@ -431,7 +431,7 @@ static void test_malformed_reply(void **state)
     char line[128];
     const int size =
         snprintf(line, sizeof line, "{\"jsonrpc\":\"2.0\",\"id\":%.*s,\"result\":{}}\n",
-                 (int)r.id.size, r.id.data);
+                 (int)r.id.size, r.id.chars);
     engine_received(w->engine, w->now_ms, w->link, line, (size_t)size);
     advance(w, 100);
     expect(w, OP_NODE_PUT); /* It may have been executed, so it is repeated for its outcome. */
@@ -490,9 +490,9 @@ static void test_late_answer(void **state)
     struct world *w = world_new("10.0.0.1");
     struct outcome o = {.times = 0};
     const struct wire_request r = {.method = OP_NODE_GET,
-                                   .name = {.data = "/ls/local/f", .size = 11},
-                                   .if_generation = WIRE_ANY,
-                                   .if_instance = WIRE_ANY};
+                                   .name = {.chars = "/ls/local/f", .size = 11},
+                                   .if_generation = LEASE_ANY,
+                                   .if_instance = LEASE_ANY};
     assert_int_equal(engine_call(w->engine, w->now_ms, NULL, &r, 200, done, &o), LOCKD_OK);
     connect_to_master(w);
     expect(w, OP_NODE_GET);

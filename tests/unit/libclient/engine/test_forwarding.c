@@ -16,9 +16,9 @@ struct view {
     bool is_old, has_no_addresses, is_other_cell, hears_master;
 };
 
-static struct wire_text text(const char *string)
+static struct bytes text(const char *string)
 {
-    return (struct wire_text){.data = string, .size = string == NULL ? 0 : strlen(string)};
+    return (struct bytes){.chars = string, .size = string == NULL ? 0 : strlen(string)};
 }
 
 static void reply_view(struct world *w, const struct wire_request *to, struct view v)
@@ -281,7 +281,7 @@ static void test_awaits_replies_when_dismissed(void **state)
         put(w, /* session= */ NULL, &slow);
         struct wire_request held = expect(w, OP_NODE_PUT);
         char id[64];
-        held.id.data = memcpy(id, held.id.data, held.id.size);
+        held.id.chars = memcpy(id, held.id.chars, held.id.size);
         if (is_notified) {
             notify(w, &(struct wire_notification){.notice = WIRE_CLIENT_LEAVE});
             put(w, /* session= */ NULL, &next);

@@ -26,7 +26,7 @@ static struct lockd_handle *open_ephemeral(struct world *w, struct lockd_session
     struct lockd_handle *h = open_handle(w, s, &ephemeral, &o);
     const struct wire_request r = expect(w, OP_NODE_OPEN);
     assert_true(r.ephemeral);
-    assert_int_equal(r.kind, WIRE_FILE);
+    assert_int_equal(r.kind, LEASE_FILE);
     reply_ok(w, &r);
     assert_int_equal(o.rc, LOCKD_OK);
     assert_int_equal(engine_handle_instance(h), 7);
@@ -68,15 +68,15 @@ static void test_found_ephemeral(void **state)
     struct outcome o = {.times = 0};
     struct lockd_handle *h = open_handle(w, s, NULL, &o);
     struct wire_request r = expect(w, OP_NODE_STAT);
-    const struct wire_stat stat = {.kind = WIRE_FILE, .instance = 8, .ephemeral = true};
+    const struct lease_stat stat = {.kind = LEASE_FILE, .instance = 8, .ephemeral = true};
     const struct wire_reply found = {
         .has_position = true, .revision = 10, .slot = 10, .has_stat = true, .stat = stat};
     reply(w, &r, found);
     assert_int_equal(o.times, 0);
     r = expect(w, OP_NODE_OPEN);
     assert_true(r.has_session);
-    assert_int_equal(r.kind, WIRE_KIND_NONE);
-    assert_int_equal(r.if_instance, WIRE_ANY);
+    assert_int_equal(r.kind, LEASE_KIND_NONE);
+    assert_int_equal(r.if_instance, LEASE_ANY);
     const uint64_t number = r.handle;
     assert_int_not_equal(number, 0);
     reply(w, &r, found);
@@ -130,7 +130,7 @@ static void test_calls_name_the_instance(void **state)
     struct lockd_handle *h = open_ephemeral(w, s);
     struct outcome o = {.times = 0};
     struct wire_request arguments = {
-        .method = OP_NODE_GET, .if_generation = WIRE_ANY, .if_instance = WIRE_ANY};
+        .method = OP_NODE_GET, .if_generation = LEASE_ANY, .if_instance = LEASE_ANY};
     assert_int_equal(engine_handle_call(h, w->now_ms, &arguments, 1000, done, &o), LOCKD_OK);
     struct wire_request r = expect(w, OP_NODE_GET);
     assert_int_equal(r.if_instance, 7);
@@ -164,7 +164,7 @@ static void test_lost_answer(void **state)
     struct lockd_handle *h = open_handle(w, s, &exclusive, &o);
     struct wire_request r = expect(w, OP_NODE_OPEN);
     assert_int_equal(r.if_instance, 0);
-    assert_int_equal(r.kind, WIRE_DIRECTORY);
+    assert_int_equal(r.kind, LEASE_DIRECTORY);
     const uint64_t request = r.request;
     lose_link(w);
     reconnect_to_master(w);

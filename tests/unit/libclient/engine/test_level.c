@@ -167,9 +167,9 @@ static void test_follower_of_a_new_cell(void **state)
     await_link_request(w);
     connect_link(w);
     r = expect(w, OP_CELL_STATUS);
-    const struct wire_text id = {.data = "0000000000000002", .size = 16};
+    const struct bytes id = {.chars = "0000000000000002", .size = 16};
     const struct wire_status status = {
-        .cell_id = id, .digest = id, .master = 2, .master_address = {"10.0.0.9:7400", 13}};
+        .cell_id = id, .digest = id, .master = 2, .master_address = BYTES_LITERAL("10.0.0.9:7400")};
     reply(w, &r, (struct wire_reply){.status = &status});
     expect_nothing(w);
     assert_string_equal(engine_request(w->engine)->address, "10.0.0.9:7400");
@@ -187,9 +187,9 @@ static void test_cell_is_forming(void **state)
     begin_level(w, WIRE_STALE, 5000, &o);
     connect_link(w);
     const struct wire_request r = expect(w, OP_CELL_STATUS);
-    const struct wire_text zero = {.data = "0000000000000000", .size = 16};
+    const struct bytes zero = {.chars = "0000000000000000", .size = 16};
     const struct wire_status status = {
-        .role = {.data = "forming", .size = 7}, .cell_id = zero, .digest = zero};
+        .role = {.chars = "forming", .size = 7}, .cell_id = zero, .digest = zero};
     reply(w, &r, (struct wire_reply){.status = &status});
     expect_nothing(w);
     advance(w, 100);
@@ -359,8 +359,8 @@ static void test_answer_has_level_and_age(void **state)
     assert_int_equal(engine_call(w->engine, w->now_ms, NULL, &asked, 1000, receive, &s),
                      LOCKD_OK);
     r = expect(w, OP_NODE_LIST);
-    const struct wire_child child = {
-        .name = text("secret"), .stat = {.kind = WIRE_FILE}, .denied = true};
+    const struct lease_child child = {
+        .name = text("secret"), .stat = {.kind = LEASE_FILE}, .denied = true};
     reply(w, &r,
           (struct wire_reply){.has_position = true,
                               .revision = 11,
@@ -393,8 +393,8 @@ static void test_acl(void **state)
     struct lockd_session *session = open_session(w);
     char name[] = "those-who-may-change-what-others-may"; /* Copied. */
     asked.method = OP_NODE_SET_ACL;
-    asked.acl[0] = (struct wire_text){.data = "", .size = 0};
-    asked.acl[2] = (struct wire_text){.data = name, .size = strlen(name)};
+    asked.acl[0] = (struct bytes){.chars = "", .size = 0};
+    asked.acl[2] = (struct bytes){.chars = name, .size = strlen(name)};
     asked.if_generation = 4;
     assert_int_equal(engine_call(w->engine, w->now_ms, session, &asked, 1000, done, &o),
                      LOCKD_OK);
@@ -404,18 +404,18 @@ static void test_acl(void **state)
     r = expect(w, OP_NODE_SET_ACL);
     assert_true(r.has_session);
     assert_int_not_equal(r.request, 0);
-    assert_non_null(r.acl[0].data);
+    assert_non_null(r.acl[0].chars);
     assert_int_equal(r.acl[0].size, 0);
-    assert_null(r.acl[1].data);
+    assert_null(r.acl[1].chars);
     assert_int_equal(r.acl[2].size, strlen(name));
-    assert_memory_equal(r.acl[2].data, "those-who-may-change-what-others-may", strlen(name));
+    assert_memory_equal(r.acl[2].chars, "those-who-may-change-what-others-may", strlen(name));
     assert_int_equal(r.if_generation, 4);
     reply_error(w, &r, WIRE_NO_ACL);
     assert_int_equal(o.times, 1);
     assert_int_equal(o.rc, LOCKD_E_NO_ACL);
 
     const char torn[] = {'a', (char)0xc3, 0};
-    asked.acl[1] = (struct wire_text){.data = torn, .size = 2};
+    asked.acl[1] = (struct bytes){.chars = torn, .size = 2};
     assert_int_equal(engine_call(w->engine, w->now_ms, session, &asked, 1000, done, &o),
                      LOCKD_E_BAD_NAME);
     world_free(w);

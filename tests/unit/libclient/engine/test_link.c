@@ -21,7 +21,7 @@ static void test_follows_the_master(void **state)
     const char *back = "10.0.0.1:7401";
     reply(w, &r,
           (struct wire_reply){.error = WIRE_NOT_MASTER,
-                              .master = {.data = back, .size = strlen(back)},
+                              .master = {.chars = back, .size = strlen(back)},
                               .master_id = 1});
     assert_string_equal(engine_request(w->engine)->address, back);
     connect_to_master(w);
@@ -192,9 +192,9 @@ static void test_stays_with_slow_master(void **state)
     put(w, s, &o);
     const struct wire_request slow = expect(w, OP_NODE_PUT);
     char id[64];
-    memcpy(id, slow.id.data, slow.id.size);
+    memcpy(id, slow.id.chars, slow.id.size);
     struct wire_request held = slow;
-    held.id.data = id;
+    held.id.chars = id;
     for (int i = 0; i < 2; i++) {
         advance(w, 300);
         const struct wire_request r = expect(w, OP_CELL_STATUS);
@@ -232,12 +232,12 @@ static void test_keepalive_not_answered(void **state)
 static void reply_members(struct world *w, const struct wire_request *to, bool serving,
                           uint64_t id, const char *other)
 {
-    const struct wire_text zero = {.data = "0000000000000000", .size = 16};
+    const struct bytes zero = {.chars = "0000000000000000", .size = 16};
     const char *self = engine_request(w->engine)->address;
     const struct wire_member members[] = {
-        {.id = id, .client = {.data = self, .size = strlen(self)}},
-        {.id = id + 1, .client = {.data = other, .size = strlen(other)}}};
-    const struct wire_status status = {.role = {.data = "follower", .size = 8},
+        {.id = id, .client = {.chars = self, .size = strlen(self)}},
+        {.id = id + 1, .client = {.chars = other, .size = strlen(other)}}};
+    const struct wire_status status = {.role = {.chars = "follower", .size = 8},
                                        .replica = id,
                                        .serving = serving,
                                        .epoch = 65537,
@@ -267,9 +267,9 @@ static void test_learns_endpoints(void **state)
 static void test_two_cells(void **state)
 {
     (void)state;
-    static const struct wire_text zero = {.data = "0000000000000000", .size = 16};
-    const struct wire_status other = {.cell = {.data = "tests", .size = 5},
-                                      .role = {.data = "master", .size = 6},
+    static const struct bytes zero = {.chars = "0000000000000000", .size = 16};
+    const struct wire_status other = {.cell = {.chars = "tests", .size = 5},
+                                      .role = {.chars = "master", .size = 6},
                                       .serving = true,
                                       .epoch = 131073,
                                       .cell_id = zero,

@@ -17,7 +17,7 @@ static void test_acquire_and_release(void **state)
     struct wire_request r = expect(w, OP_LOCK_ACQUIRE);
     assert_int_equal(r.wait_ms, 2500);
     assert_int_equal(r.request, 1);
-    assert_int_equal(r.mode, WIRE_EXCLUSIVE);
+    assert_int_equal(r.mode, LEASE_EXCLUSIVE);
     reply_ok_at(w, &r, 33);
     assert_int_equal(o.rc, LOCKD_OK);
     assert_int_equal(o.slot, 33);
@@ -99,9 +99,9 @@ static void test_lock_delay(void **state)
     const struct wire_claim failed = {.delayed = true,
                                       .delay_ms = 5000,
                                       .left_ms = 700,
-                                      .mode = WIRE_EXCLUSIVE,
+                                      .mode = LEASE_EXCLUSIVE,
                                       .session = 0x5e,
-                                      .label = {.data = "paused", .size = 6},
+                                      .label = {.chars = "paused", .size = 6},
                                       .token = 9};
     reply(w, &r,
           (struct wire_reply){.error = WIRE_LOCK_DELAY, .left_ms = 700, .holder = &failed});
@@ -128,8 +128,8 @@ static void test_timeout(void **state)
     struct wire_request r = expect(w, OP_LOCK_ACQUIRE);
     struct wire_request waiting = r;
     char id[32];
-    memcpy(id, r.id.data, r.id.size);
-    waiting.id.data = id;
+    memcpy(id, r.id.chars, r.id.size);
+    waiting.id.chars = id;
     advance(w, 200);
     r = expect(w, OP_CELL_STATUS);
     reply_status(w, &r, /* serving= */ true, NULL, 65537);
@@ -371,7 +371,7 @@ static void test_free_in_each_state(void **state)
                                  .method = r.method,
                                  .has_position = true,
                                  .token = 9,
-                                 .sequencer = {.data = sequencer, .size = strlen(sequencer)}});
+                                 .sequencer = {.chars = sequencer, .size = strlen(sequencer)}});
     engine_received(w->engine, w->now_ms, w->link, b.data, b.size);
     wire_buffer_free(&b);
     engine_lock_free(engine_lock_next(s, NULL), w->now_ms);

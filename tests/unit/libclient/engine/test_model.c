@@ -146,7 +146,7 @@ static void test_search(void **state)
     assert_true(seen[0] && seen[1] && seen[2]);
 
     /* A hint is followed unless the address has just failed.  A newer epoch clears that. */
-    const struct wire_text d = {.data = "d:7400", .size = 6};
+    const struct bytes d = {.chars = "d:7400", .size = 6};
     assert_true(endpoints_hint(&l, now_ms, d));
     assert_string_equal(endpoints_address(&l), "d:7400");
     next_except_d(&l, now_ms);
@@ -165,7 +165,7 @@ static void test_ignored_hints(void **state)
 {
     (void)state;
     static const uint64_t ignored_ms[] = {250, 500, 1000, 1000};
-    const struct wire_text d = {.data = "d:7400", .size = 6};
+    const struct bytes d = {.chars = "d:7400", .size = 6};
     struct endpoints l;
     assert_true(endpoints_init(&l, "a", /* only_given= */ false, 5));
     assert_true(endpoints_hint(&l, 0, d));
@@ -252,7 +252,7 @@ static void receive_members(struct endpoints *l, bool serving, uint64_t slot, co
         struct wire_member *m = &members[status.members_count++];
         m->id = (uint64_t)(at[0] - '0');
         if (at[2] != '?') {
-            m->client = (struct wire_text){.data = at + 2, .size = size - 2};
+            m->client = (struct bytes){.chars = at + 2, .size = size - 2};
         }
         at += size;
     }
@@ -363,18 +363,18 @@ static void serve(struct cell *c)
     while (c->held_count < HELD_MAX && next_request(c->w, &r)) {
         struct held *h = &c->held[c->held_count++];
         h->request = r;
-        memcpy(h->id, r.id.data, r.id.size);
-        h->request.id.data = h->id;
+        memcpy(h->id, r.id.chars, r.id.size);
+        h->request.id.chars = h->id;
     }
     const uint64_t link = c->w->link;
     while (c->held_count > 0 && chance(4) != 0 && c->w->link == link) {
         const size_t i = chance(c->held_count);
         struct held h = c->held[i];
         c->held[i] = c->held[--c->held_count];
-        c->held[i].request.id.data = c->held[i].id;
-        h.request.id.data = h.id;
+        c->held[i].request.id.chars = c->held[i].id;
+        h.request.id.chars = h.id;
         /* The strings in the request were part of a line that has been overwritten. */
-        h.request.name = (struct wire_text){.data = "/ls/local/l", .size = 11};
+        h.request.name = (struct bytes){.chars = "/ls/local/l", .size = 11};
         answer(c, &h.request);
     }
 }

@@ -6,7 +6,7 @@
 
 #define MASTER "10.0.0.1:7400"
 #define NEAR "10.9.0.4:7400"
-#define TEXT(string) ((struct wire_text){.data = (string), .size = strlen(string)})
+#define TEXT(string) ((struct bytes){.chars = (string), .size = strlen(string)})
 
 /* Each connection has a world.  `near` drives the subengine, once there is one. */
 struct site {

@@ -40,7 +40,7 @@ static void test_repeats_only_what_was_refused(void **state)
     struct wire_request r = expect(w, OP_MEMBER_REMOVE);
     reply(w, &r,
           (struct wire_reply){.error = WIRE_NOT_MASTER,
-                              .master = {.data = "10.0.0.2:7400", .size = 13}});
+                              .master = {.chars = "10.0.0.2:7400", .size = 13}});
     assert_int_equal(notes.times, 1); /* The end of the connection. */
     connect_to_master(w);
     (void)expect(w, OP_MEMBER_REMOVE);
@@ -108,7 +108,7 @@ static void answer_probe(struct world *w, uint64_t replica, uint64_t master, uin
         .heard_ms_ago = heard_ms < w->now_ms ? w->now_ms - heard_ms : 0};
     const struct wire_status status = {.replica = replica,
                                        .master = master,
-                                       .master_address = {.data = "h:1", .size = 3},
+                                       .master_address = {.chars = "h:1", .size = 3},
                                        .members = &member,
                                        .members_count = 1};
     struct wire_request r;

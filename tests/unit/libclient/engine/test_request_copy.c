@@ -57,7 +57,7 @@ static bool must_be_copied(enum operation method, const struct wire_field *field
 }
 
 /* Returns the string view that the row describes; NULL: the row has none. */
-static struct wire_text *text_of(const struct wire_field *field, void *record)
+static struct bytes *text_of(const struct wire_field *field, void *record)
 {
     if (field->type == WIRE_FIELD_TEXT || field->type == WIRE_FIELD_BASE64 ||
         field->type == WIRE_FIELD_CONTENT) {
@@ -92,14 +92,14 @@ static void visit(struct trial *t, const struct wire_table *table, void *record)
 {
     for (uint32_t i = 0; i < table->count; i++) {
         const struct wire_field *field = &table->fields[i];
-        struct wire_text *text = text_of(field, record);
+        struct bytes *text = text_of(field, record);
         if (!must_be_copied(t->method, field)) {
             continue;
         }
         if (text != NULL && t->block == NULL) {
             *text = wire_word(original);
         } else if (text != NULL) {
-            expect_in_block(t, field, text->data);
+            expect_in_block(t, field, text->chars);
             assert_true(WIRE_TEXT_IS(*text, original));
         } else if (field->table != NULL) {
             assert_int_equal(field->type, WIRE_FIELD_LIST); /* No parameter is an object. */

@@ -27,7 +27,7 @@ static void test_open_and_keepalive(void **state)
     advance(w, 1);
     r = expect(w, OP_SESSION_KEEPALIVE);
     assert_int_equal(r.session, SESSION_ID);
-    assert_memory_equal(r.secret.data, CREDENTIAL_SECRET, WIRE_SECRET);
+    assert_memory_equal(r.secret.chars, CREDENTIAL_SECRET, WIRE_SECRET);
     advance(w, 290);
     reply_ok(w, &r);
     assert_int_equal(engine_session_valid_until_ms(s), sent_ms + 4000 + 11880);
@@ -129,9 +129,9 @@ static void test_late_answer(void **state)
     struct wire_request r = expect(w, OP_SESSION_OPEN);
     const uint64_t sent_ms = w->now_ms;
     char id[64];
-    memcpy(id, r.id.data, r.id.size);
+    memcpy(id, r.id.chars, r.id.size);
     struct wire_request opening = r;
-    opening.id.data = id;
+    opening.id.chars = id;
     for (int i = 0; i < 3; i++) { /* The master is slow, but answers probes. */
         advance(w, 300);
         r = expect(w, OP_CELL_STATUS);
@@ -191,8 +191,8 @@ static void test_refused_calls_keep_their_order(void **state)
     for (int i = 0; i < PUTS; i++) {
         put(w, s, &o[i]);
         r[i] = expect(w, OP_NODE_PUT);
-        memcpy(ids[i], r[i].id.data, r[i].id.size);
-        r[i].id.data = ids[i];
+        memcpy(ids[i], r[i].id.chars, r[i].id.size);
+        r[i].id.chars = ids[i];
     }
     for (int i = 0; i < PUTS - 1; i++) { /* The last answer is lost with the connection. */
         reply_error(w, &r[i], WIRE_NOT_MASTER);
@@ -259,8 +259,8 @@ static void test_a_cancellation_keeps_the_order(void **state)
     for (int i = 0; i < PUTS; i++) {
         put(w, s, &o[i]);
         r[i] = expect(w, OP_NODE_PUT);
-        memcpy(ids[i], r[i].id.data, r[i].id.size);
-        r[i].id.data = ids[i];
+        memcpy(ids[i], r[i].id.chars, r[i].id.size);
+        r[i].id.chars = ids[i];
     }
     reply_error(w, &r[0], WIRE_NOT_MASTER);
     assert_int_equal(engine_acquire_cancel(lock, w->now_ms), LOCKD_OK);

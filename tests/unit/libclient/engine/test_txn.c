@@ -32,17 +32,17 @@ static void *failing_realloc(void *block, size_t size)
 
 #include "tests/unit/libclient/engine/support.h"
 
-#define TEXT(literal) ((struct wire_text){.data = (literal), .size = sizeof(literal) - 1})
+#define TEXT(literal) ((struct bytes){.chars = (literal), .size = sizeof(literal) - 1})
 
-static struct wire_text text_at(const char *text)
+static struct bytes text_at(const char *text)
 {
-    return (struct wire_text){.data = text, .size = strlen(text)};
+    return (struct bytes){.chars = text, .size = strlen(text)};
 }
 
-static void assert_text(struct wire_text text, const char *expected)
+static void assert_text(struct bytes text, const char *expected)
 {
     assert_int_equal(text.size, strlen(expected));
-    assert_memory_equal(text.data, expected, text.size);
+    assert_memory_equal(text.chars, expected, text.size);
 }
 
 /* The result of a transaction, kept after the callback. */
@@ -65,8 +65,8 @@ static struct wire_request operation(enum operation method, const char *name,
                                  .name = text_at(name),
                                  .has_content = content != NULL,
                                  .content = text_at(content == NULL ? "" : content),
-                                 .if_generation = WIRE_ANY,
-                                 .if_instance = WIRE_ANY};
+                                 .if_generation = LEASE_ANY,
+                                 .if_instance = LEASE_ANY};
 }
 
 /* If the file is missing: writes and reads.  Otherwise: reads two files. */
@@ -76,11 +76,11 @@ static enum lockd_rc commit(struct world *w, struct lockd_session *session, stru
     char name[] = "/ls/local/f";
     char sequencer_name[] = "/ls/local/l";
     char content[] = "new";
-    struct wire_condition conditions[] = {
-        {.test = WIRE_IF_MISSING, .name = text_at(name)},
-        {.test = WIRE_IF_HELD,
-         .guard = {.name = text_at(sequencer_name), .mode = WIRE_EXCLUSIVE, .token = 9}},
-        {.test = WIRE_IF_CONTENT, .name = text_at(name), .content = text_at(content)},
+    struct lease_condition conditions[] = {
+        {.test = LEASE_IF_MISSING, .path = text_at(name)},
+        {.test = LEASE_IF_HELD,
+         .guard = {.path = text_at(sequencer_name), .mode = LEASE_EXCLUSIVE, .token = 9}},
+        {.test = LEASE_IF_CONTENT, .path = text_at(name), .content = text_at(content)},
     };
     struct wire_request then[] = {operation(OP_NODE_PUT, name, content),
                                   operation(OP_NODE_GET, name, NULL),
@@ -88,10 +88,10 @@ static enum lockd_rc commit(struct world *w, struct lockd_session *session, stru
     struct wire_request otherwise[] = {operation(OP_NODE_GET, name, NULL),
                                        operation(OP_NODE_GET, sequencer_name, NULL)};
     then[0].guard =
-        (struct wire_guard){.name = text_at(sequencer_name), .mode = WIRE_SHARED, .token = 5};
+        (struct lease_guard){.path = text_at(sequencer_name), .mode = LEASE_SHARED, .token = 5};
     const struct wire_request txn = {.method = OP_NODE_TXN,
-                                     .if_generation = WIRE_ANY,
-                                     .if_instance = WIRE_ANY,
+                                     .if_generation = LEASE_ANY,
+                                     .if_instance = LEASE_ANY,
                                      .conditions = conditions,
                                      .conditions_count = 3,
                                      .then = then,
@@ -112,15 +112,15 @@ static enum lockd_rc commit(struct world *w, struct lockd_session *session, stru
 static void check_request(const struct wire_request *r)
 {
     assert_int_equal(r->conditions_count, 3);
-    assert_int_equal(r->conditions[0].test, WIRE_IF_MISSING);
-    assert_text(r->conditions[0].name, "/ls/local/f");
-    assert_text(r->conditions[1].guard.name, "/ls/local/l");
+    assert_int_equal(r->conditions[0].test, LEASE_IF_MISSING);
+    assert_text(r->conditions[0].path, "/ls/local/f");
+    assert_text(r->conditions[1].guard.path, "/ls/local/l");
     assert_int_equal(r->conditions[1].guard.token, 9);
     assert_text(r->conditions[2].content, "new");
     assert_int_equal(r->then_count, 3);
     assert_int_equal(r->then[0].method, OP_NODE_PUT);
     assert_text(r->then[0].content, "new");
-    assert_text(r->then[0].guard.name, "/ls/local/l");
+    assert_text(r->then[0].guard.path, "/ls/local/l");
     assert_text(r->then[2].name, "/ls/local/f");
     assert_int_equal(r->otherwise_count, 2);
     assert_text(r->otherwise[1].name, "/ls/local/l");
@@ -131,17 +131,17 @@ static void reply_results(struct world *w, const struct wire_request *r, bool su
 {
     static const struct wire_result then[] = {
         {.has_stat = true,
-         .stat = {.kind = WIRE_FILE, .instance = 7, .generation = 1},
+         .stat = {.kind = LEASE_FILE, .instance = 7, .content_generation = 1},
          .created = true,
-         .name = {.data = "/ls/local/f0000000000000007", .size = 27}},
+         .name = {.chars = "/ls/local/f0000000000000007", .size = 27}},
         {.has_stat = true,
-         .stat = {.kind = WIRE_FILE, .instance = 7, .generation = 1},
+         .stat = {.kind = LEASE_FILE, .instance = 7, .content_generation = 1},
          .has_content = true,
-         .content = {.data = "new", .size = 3}},
+         .content = {.chars = "new", .size = 3}},
         {.has_stat = false},
     };
     static const struct wire_result otherwise[] = {
-        {.has_stat = true, .stat = {.kind = WIRE_FILE}, .has_content = true},
+        {.has_stat = true, .stat = {.kind = LEASE_FILE}, .has_content = true},
         {.has_stat = false},
     };
     reply(w, r,
@@ -326,10 +326,10 @@ static enum lockd_rc commit_files(struct world *w, uint32_t count, char byte, si
     char *content = malloc(size);
     assert_non_null(content);
     memset(content, byte, size);
-    struct wire_request puts[WIRE_TXN_MAX];
+    struct wire_request puts[LEASE_TXN_MAX];
     for (uint32_t i = 0; i < count; i++) {
         puts[i] = operation(OP_NODE_PUT, "/ls/local/f", "");
-        puts[i].content = (struct wire_text){.data = content, .size = size};
+        puts[i].content = (struct bytes){.chars = content, .size = size};
     }
     const struct wire_request txn = {.method = OP_NODE_TXN, .then = puts, .then_count = count};
     const enum lockd_rc rc = engine_call(w->engine, w->now_ms, NULL, &txn, 5000, NULL, NULL);
@@ -353,8 +353,8 @@ static void test_too_long(void **state)
         {2, FULL, '"', LOCKD_E_TOO_LARGE},
         {2, FULL, 0, LOCKD_OK}, /* A third longer. */
         {3, FULL, 'x', LOCKD_E_TOO_LARGE},
-        {WIRE_TXN_MAX, 5 * 1024, 'x', LOCKD_OK},
-        {WIRE_TXN_MAX, 6 * 1024, 'x', LOCKD_E_TOO_LARGE},
+        {LEASE_TXN_MAX, 5 * 1024, 'x', LOCKD_OK},
+        {LEASE_TXN_MAX, 6 * 1024, 'x', LOCKD_E_TOO_LARGE},
     };
     struct world *w = world_new("10.0.0.1");
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
@@ -372,9 +372,9 @@ static void test_too_long(void **state)
 
 /* --------------------------------------------------------------------- reasons */
 
-static const struct wire_quota quota = {.name = {.data = "/ls/local/d", .size = 11},
+static const struct wire_quota quota = {.name = {.chars = "/ls/local/d", .size = 11},
                                         .nodes = 3,
-                                        .bytes = WIRE_ANY,
+                                        .bytes = LEASE_ANY,
                                         .used_nodes = 3,
                                         .used_bytes = 70};
 
@@ -437,7 +437,7 @@ static void test_stat(void **state)
 {
     (void)state;
     const struct wire_quota of_owner = {
-        .principal = TEXT("ann"), .nodes = WIRE_ANY, .bytes = 100, .used_nodes = 1};
+        .principal = TEXT("ann"), .nodes = LEASE_ANY, .bytes = 100, .used_nodes = 1};
     struct world *w = world_new("10.0.0.1");
     struct committed o = {.times = 0};
     const struct wire_request stat = operation(OP_NODE_STAT, "/ls/local/d", NULL);
@@ -448,7 +448,7 @@ static void test_stat(void **state)
     reply(w, &r,
           (struct wire_reply){.has_position = true,
                               .has_stat = true,
-                              .stat = {.kind = WIRE_DIRECTORY},
+                              .stat = {.kind = LEASE_DIRECTORY},
                               .owner = TEXT("ann"),
                               .ttl_ms = 5000,
                               .quota = &quota,
@@ -468,7 +468,7 @@ static void test_places(void **state)
 {
     (void)state;
     static const struct lockd_lock_options wrong[] = {
-        {.places = WIRE_PLACES_MAX + 1},
+        {.places = LEASE_PLACES_MAX + 1},
         {.places = 2, .mode = LOCKD_SHARED},
         {.places = 2, .mode = LOCKD_EXCLUSIVE},
         {.places = UINT64_C(1) << 32},

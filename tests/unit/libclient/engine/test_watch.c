@@ -79,7 +79,7 @@ static void notify_written(struct world *w, uint64_t id, uint64_t revision)
                                      .size = 1,
                                      .wants_content = true,
                                      .has_content = true,
-                                     .content = {.data = "x", .size = 1}});
+                                     .content = {.chars = "x", .size = 1}});
 }
 
 static void notify_gap(struct world *w, uint64_t id, uint64_t revision)
@@ -102,8 +102,8 @@ static void test_events_and_progress(void **state)
     const struct wire_watch entry = expect_add(w, &r);
     assert_int_equal(entry.scope, WIRE_SCOPE_NODE);
     assert_int_equal(entry.watched, WIRE_WATCHED_ALL);
-    assert_int_equal(entry.from, WIRE_ANY);
-    assert_int_equal(entry.if_instance, WIRE_ANY);
+    assert_int_equal(entry.from, LEASE_ANY);
+    assert_int_equal(entry.if_instance, LEASE_ANY);
     assert_true(entry.content && !entry.old);
     assert_false(engine_watch_current(set));
     const uint64_t id = entry.watch;
@@ -209,7 +209,7 @@ static void test_new_cell(void **state)
     watch_set(w, &t, &id);
     lose_link(w);
     reconnect_to_new_cell(w);
-    assert_int_equal(expect_add(w, &r).from, WIRE_ANY);
+    assert_int_equal(expect_add(w, &r).from, LEASE_ANY);
     reply_ok_at(w, &r, 60);
     assert_int_equal(t.count, 1);
     assert_int_equal(t.changes[0], LOCKD_GAP);
@@ -230,7 +230,7 @@ static void test_end(void **state)
                              ? "10.0.0.2:7400"
                              : "10.0.0.1:7400";
     const struct wire_notification end = {.notice = WIRE_WATCH_END,
-                                          .master = {.data = master, .size = strlen(master)},
+                                          .master = {.chars = master, .size = strlen(master)},
                                           .master_id = 2};
     notify(w, &end);
     assert_false(engine_watch_current(set));
@@ -461,8 +461,8 @@ static void test_full_queue_with_callback(void **state)
     const struct wire_event event = {.change = WIRE_DELETED,
                                      .count = 1,
                                      .instance = 7,
-                                     .kind = WIRE_FILE,
-                                     .name = {.data = "/ls/local/f", .size = 11}};
+                                     .kind = LEASE_FILE,
+                                     .name = {.chars = "/ls/local/f", .size = 11}};
     for (uint64_t i = 0; i < 2 * ENGINE_WATCH_EVENTS; i++) {
         struct wire_event next = event;
         next.revision = next.first_revision = 11 + i;
@@ -513,8 +513,8 @@ static void test_free_in_each_state(void **state)
                                      .count = 1,
                                      .first_revision = 12,
                                      .instance = 7,
-                                     .kind = WIRE_FILE,
-                                     .name = {.data = "/ls/local/f", .size = 11}};
+                                     .kind = LEASE_FILE,
+                                     .name = {.chars = "/ls/local/f", .size = 11}};
     for (int i = 0; i < 2; i++) {
         wire_print_event_head(&b, id);
         wire_print_event_tail(&b, &event);

@@ -61,8 +61,8 @@ static void print_event(const struct cell *c, struct wire_buffer *b, uint32_t nu
                                      .revision = revision,
                                      .first_revision = revision,
                                      .count = 1,
-                                     .name = {.data = "/ls/local/f", .size = 11},
-                                     .kind = WIRE_FILE,
+                                     .name = {.chars = "/ls/local/f", .size = 11},
+                                     .kind = LEASE_FILE,
                                      .instance = 7,
                                      .generation = number + 1,
                                      .size = 1};
@@ -100,7 +100,7 @@ static void set_watch(struct cell *c, const struct wire_watch *entry)
 {
     c->id = entry->watch;
     c->gap_due = false;
-    c->sent = entry->from == WIRE_ANY ? c->count : first_above(c, entry->from);
+    c->sent = entry->from == LEASE_ANY ? c->count : first_above(c, entry->from);
     if (c->sent < c->floor) {
         c->sent = c->floor;
         while (c->sent < c->count && c->revisions[c->sent] == c->revisions[c->floor - 1]) {

@@ -43,15 +43,15 @@ struct cells {
 
 static const char *const cell_names[CELLS] = {"east", "west", "north"};
 
-static inline struct wire_text text_from(const char *text)
+static inline struct bytes text_from(const char *text)
 {
-    return (struct wire_text){.data = text, .size = strlen(text)};
+    return (struct bytes){.chars = text, .size = strlen(text)};
 }
 
-static inline bool text_ends_with(struct wire_text text, const char *end)
+static inline bool text_ends_with(struct bytes text, const char *end)
 {
     const size_t size = strlen(end);
-    return text.size >= size && memcmp(text.data + text.size - size, end, size) == 0;
+    return text.size >= size && memcmp(text.chars + text.size - size, end, size) == 0;
 }
 
 static inline void cells_begin(struct cells *g, const char *map, cells_serve *serve)
@@ -95,7 +95,7 @@ static inline void cells_answer(struct cells *g, int cell, const struct wire_req
                                .epoch = 65537,
                                .revision = g->cells[cell].revision,
                                .status = &status,
-                               .stat = {.kind = WIRE_FILE, .instance = 7},
+                               .stat = {.kind = LEASE_FILE, .instance = 7},
                                .group_epoch = g->epoch};
     reply.has_stat = r->method == OP_NODE_GET || r->method == OP_NODE_STAT;
     if (text_ends_with(r->name, "/" GROUP_FILE)) {
@@ -107,13 +107,14 @@ static inline void cells_answer(struct cells *g, int cell, const struct wire_req
     wire_print_reply(&g->cells[cell].out, &reply);
 }
 
-static inline void cells_read(struct cells *g, int cell, struct wire_text output)
+static inline void cells_read(struct cells *g, int cell, struct bytes output)
 {
-    for (const char *at = output.data, *end = at + output.size; at < end;) {
+    for (const char *at = output.chars, *end = at + output.size; at < end;) {
         const char *newline = memchr(at, '\n', (size_t)(end - at));
         struct wire_request r;
         struct wire_refusal refusal;
-        if (!wire_parse_request(&g->memory, (struct wire_text){at, (size_t)(newline - at)}, &r,
+        if (!wire_parse_request(&g->memory,
+                                (struct bytes){.chars = at, .size = (size_t)(newline - at)}, &r,
                                 &refusal)) {
             fail_msg("%s", refusal.detail);
         }

@@ -49,9 +49,9 @@ struct cells {
     char map[512];
 };
 
-static inline struct wire_text text_of(const char *text)
+static inline struct bytes text_of(const char *text)
 {
-    return (struct wire_text){.data = text, .size = strlen(text)};
+    return (struct bytes){.chars = text, .size = strlen(text)};
 }
 
 /* Publishes a new map with the cells' present ids and addresses, in which `owner` has "e". */
@@ -144,7 +144,7 @@ static inline bool serve(struct cells *g, struct cell *c, const struct wire_requ
         answer.error = r->session == c->expired ? WIRE_SESSION_EXPIRED : WIRE_OK;
     } else if (r->method == OP_NODE_GET && r->name.size == strlen("/ls/local/.group")) {
         answer.has_content = answer.has_stat = true;
-        answer.stat.kind = WIRE_FILE;
+        answer.stat.kind = LEASE_FILE;
         answer.level = WIRE_STALE;
         answer.content = text_of(c->other_map != NULL ? c->other_map : g->map);
     } else {
@@ -169,7 +169,8 @@ static inline bool receive(struct cells *g, struct cell *c)
     struct wire_refusal refusal;
     memcpy(k->line, from, size);
     w->taken += size + 1;
-    assert_true(wire_parse_request(&k->memory, (struct wire_text){k->line, size}, &k->request,
+    assert_true(wire_parse_request(&k->memory, (struct bytes){.chars = k->line, .size = size},
+                                   &k->request,
                                    &refusal));
     c->kept_count += serve(g, c, &k->request) ? 0 : 1;
     return true;
@@ -346,8 +347,8 @@ static inline struct wire_request named(enum operation method, const char *name)
                                  .name = text_of(name),
                                  .has_content = method == OP_NODE_PUT,
                                  .content = text_of(method == OP_NODE_PUT ? "x" : ""),
-                                 .if_generation = WIRE_ANY,
-                                 .if_instance = WIRE_ANY};
+                                 .if_generation = LEASE_ANY,
+                                 .if_instance = LEASE_ANY};
 }
 
 static inline void submit(struct cells *g, struct lockd_session *s, struct wire_request r,
@@ -385,10 +386,10 @@ static inline struct lockd_lock *hold_at(struct cells *g, enum cell_index i,
     return lock;
 }
 
-static inline void assert_text(struct wire_text text, const char *expected)
+static inline void assert_text(struct bytes text, const char *expected)
 {
     assert_int_equal(text.size, strlen(expected));
-    assert_memory_equal(text.data, expected, text.size);
+    assert_memory_equal(text.chars, expected, text.size);
 }
 
 static inline void assert_outcome(const struct outcome *o, enum lockd_rc rc)

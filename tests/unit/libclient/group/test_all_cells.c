@@ -33,17 +33,17 @@ static struct page {
 
 static void serve_list(int cell, const struct wire_request *r, struct wire_reply *reply)
 {
-    static struct wire_child children[NAMES_MAX];
+    static struct lease_child children[NAMES_MAX];
     reply->children = children;
     for (const char *const *name = story.names[cell]; *name != NULL; name++) {
-        const struct bytes after = bytes_of(r->after.data, r->after.size);
+        const struct bytes after = r->after;
         if (bytes_compare(bytes_of(*name, strlen(*name)), after) <= 0) {
             continue;
         }
         reply->more = r->limit != 0 && reply->children_count == r->limit;
         if (!reply->more) {
             children[reply->children_count++] =
-                (struct wire_child){.name = text_from(*name), .stat = reply->stat};
+                (struct lease_child){.name = text_from(*name), .stat = reply->stat};
         }
     }
     story.moves[cell] += story.always_migrating ? 1 : 0;
@@ -77,9 +77,9 @@ static void serve_txn(int cell, const struct wire_request *r, struct wire_reply 
 {
     static const struct wire_result result;
     const uint64_t wanted = r->then[0].if_generation;
-    const bool holds = wanted == WIRE_ANY || wanted == story.generation[cell];
+    const bool holds = wanted == LEASE_ANY || wanted == story.generation[cell];
     if (holds && r->then_count == 1) {
-        set_letter(cell, r->then[0].content.data[0]);
+        set_letter(cell, r->then[0].content.chars[0]);
         reply->succeeded = true;
         reply->results = &result;
         reply->results_count = 1;
@@ -93,19 +93,19 @@ static void serve_txn(int cell, const struct wire_request *r, struct wire_reply 
 static void serve_file(int cell, const struct wire_request *r, struct wire_reply *reply)
 {
     if (r->method == OP_NODE_PUT) {
-        set_letter(cell, r->content.data[0]);
+        set_letter(cell, r->content.chars[0]);
     } else if (story.secret) {
         reply->error = WIRE_DENIED;
         reply->has_stat = false;
         return;
     }
     reply->has_stat = true;
-    reply->stat.generation = story.generation[cell];
+    reply->stat.content_generation = story.generation[cell];
     reply->stat.size = 1;
     reply->stat.checksum = (uint64_t)story.letter[cell];
     reply->has_acl = r->method == OP_NODE_GET_ACL;
     reply->has_content = r->method == OP_NODE_GET;
-    reply->content = (struct wire_text){.data = &story.letter[cell], .size = 1};
+    reply->content = (struct bytes){.chars = &story.letter[cell], .size = 1};
 }
 
 static void serve(struct cells *cells, int cell, const struct wire_request *r,
@@ -150,7 +150,7 @@ static void on_page(void *context, const struct lockd_answer *answer)
 
 static enum lockd_rc call(struct wire_request r)
 {
-    r.if_generation = r.if_instance = WIRE_ANY;
+    r.if_generation = r.if_instance = LEASE_ANY;
     page.outcome.times = 0;
     assert_int_equal(
         engine_call(g.entry_engine, g.now_ms, NULL, &r, 3000, on_page, &page.outcome),
@@ -358,8 +358,8 @@ static void closing_ends_what_waits_for_a_cell(void **state)
     struct outcome listed = {.times = 0}, written = {.times = 0};
     struct wire_request r = {.method = OP_NODE_LIST,
                              .name = text_from("/ls/local"),
-                             .if_generation = WIRE_ANY,
-                             .if_instance = WIRE_ANY};
+                             .if_generation = LEASE_ANY,
+                             .if_instance = LEASE_ANY};
     g.cells[WEST].down = true;
     assert_int_equal(engine_call(g.entry_engine, g.now_ms, NULL, &r, -1, done, &listed),
                      LOCKD_OK);

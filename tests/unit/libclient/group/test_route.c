@@ -203,7 +203,7 @@ static void test_leader_writes_under_the_token_of_its_term(void **state)
     answer(g, WEST, first, (struct wire_reply){.error = WIRE_DENIED});
     const struct wire_request *second = got(g, WEST, OP_NODE_PUT);
     assert_true(second->request > first->request && second->guard.token == 0);
-    assert_text(second->guard.name, "/ls/local/e/l");
+    assert_text(second->guard.path, "/ls/local/e/l");
     answer(g, WEST, second, (struct wire_reply){.error = WIRE_DENIED});
     assert_outcome(&proclaimed, LOCKD_E_DENIED);
 }

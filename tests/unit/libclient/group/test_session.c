@@ -32,7 +32,7 @@ static void show_holder(struct cells *g, enum cell_index i, const struct wire_re
                         uint64_t session)
 {
     const struct wire_claim claim = {
-        .held = true, .mode = WIRE_SHARED, .session = session, .handle = 1, .token = 110};
+        .held = true, .mode = LEASE_SHARED, .session = session, .handle = 1, .token = 110};
     const struct wire_lock lock = {.name = text_of(LOCK), .claims = &claim, .claims_count = 1};
     answer(g, i, to, (struct wire_reply){.locks = &lock, .locks_count = 1});
 }
@@ -232,7 +232,7 @@ static void test_lock_follows_its_directory(void **state)
     assert_string_equal(engine_session_id(s), "000000000000c101");
     assert_int_equal(engine_proclaim(lock, g->now_ms, "v", 1, 1000, NULL, NULL), LOCKD_OK);
     const struct wire_request *r = got(g, WEST, OP_NODE_PUT);
-    assert_text(r->guard.name, LOCK);
+    assert_text(r->guard.path, LOCK);
     answer_ok(g, WEST, r);
     assert_int_equal(engine_release(lock, g->now_ms, 1000, NULL, NULL), LOCKD_OK);
     assert_int_equal(got(g, WEST, OP_LOCK_RELEASE)->session, g->of[WEST].session);
@@ -459,7 +459,7 @@ static void test_each_cell_session_has_a_cache(void **state)
     read.cache = true;
     submit(g, s, read, NULL);
     answer(g, WEST, got(g, WEST, OP_NODE_STAT),
-           (struct wire_reply){.has_stat = true, .stat.kind = WIRE_FILE, .cached = true});
+           (struct wire_reply){.has_stat = true, .stat.kind = LEASE_FILE, .cached = true});
     cut(g, EAST, /* down= */ true);
     assert_true(engine_cached(s, &read, &cached));
     assert_true(engine_cache_until_ms(s) > g->now_ms);

@@ -65,7 +65,7 @@ static void follows(struct cells *g, uint64_t epoch)
     struct lockd_lock *lock = hold_at(g, WEST, s, NAME);
     read_at(g, "/ls/local/e/f", WIRE_LINEARIZABLE);
     answer(g, EAST, got(g, EAST, OP_NODE_STAT), (struct wire_reply){.has_stat = true,
-                                                                    .stat.kind = WIRE_FILE});
+                                                                    .stat.kind = LEASE_FILE});
     cut_all(g, /* down= */ true);
     replace(g, EAST, epoch, "");
     read_at(g, NAME, WIRE_SEQUENTIAL);

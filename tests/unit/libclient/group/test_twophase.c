@@ -28,7 +28,7 @@ static void write_both(struct cells *g, struct lockd_session *s, const char *fir
 static void commit(struct cells *g, enum cell_index i, const struct wire_request *txn)
 {
     const struct wire_result written = {
-        .has_stat = true, .created = true, .stat = {.kind = WIRE_FILE, .instance = 5}};
+        .has_stat = true, .created = true, .stat = {.kind = LEASE_FILE, .instance = 5}};
     const struct wire_result results[] = {written, written, written};
     answer(g, i, txn,
            (struct wire_reply){.succeeded = true,
@@ -78,8 +78,8 @@ static void test_coordinator_is_the_cell_with_the_lowest_id(void **state)
     assert_outcome(&o, LOCKD_OK);
 
     const struct wire_request put = named(OP_NODE_PUT, N);
-    const struct wire_condition held = {
-        .test = WIRE_IF_HELD, .guard = {.name = text_of(E), .mode = WIRE_SHARED, .token = 3}};
+    const struct lease_condition held = {
+        .test = LEASE_IF_HELD, .guard = {.path = text_of(E), .mode = LEASE_SHARED, .token = 3}};
     struct wire_request txn = txn_of(&put, 1);
     txn.conditions = &held;
     txn.conditions_count = 1;
@@ -143,7 +143,7 @@ static void test_sessions_go_with_what_depends_on_them(void **state)
     struct cells *g = *state;
     struct lockd_session *s = session_in(g, /* cache= */ false);
     hold_at(g, WEST, s, W);
-    const struct wire_condition own = {.test = WIRE_IF_HELD, .guard = {.name = text_of(W)}};
+    const struct lease_condition own = {.test = LEASE_IF_HELD, .guard = {.path = text_of(W)}};
     for (int variant = 0; variant < 4; variant++) {
         struct wire_request operations[] = {named(OP_NODE_PUT, E), named(OP_NODE_PUT, W)};
         struct wire_request txn = txn_of(operations, 2);
@@ -175,7 +175,7 @@ static void test_binding_waits_for_a_transaction_without_its_session(void **stat
     struct lockd_session *s = session_in(g, /* cache= */ false);
     hold_at(g, WEST, s, W);
     struct wire_request operations[] = {named(OP_NODE_PUT, E), named(OP_NODE_PUT, W)};
-    operations[0].guard.name = text_of(W);
+    operations[0].guard.path = text_of(W);
     const struct wire_request txn = txn_of(operations, 2);
     assert_int_equal(engine_call(g->entry_engine, g->now_ms, s, &txn, 10 * LEASE_MS, NULL, NULL),
                      LOCKD_OK);
@@ -297,10 +297,10 @@ static void test_calls_from_before_the_group_join_name_fifos(void **state)
     g->of[EAST].down = true;
     struct lockd_session *s = session_in(g, /* cache= */ false);
     struct wire_request guarded = named(OP_NODE_PUT, N);
-    guarded.guard = (struct wire_guard){.name = text_of(W), .mode = WIRE_SHARED, .token = 3};
+    guarded.guard = (struct lease_guard){.path = text_of(W), .mode = LEASE_SHARED, .token = 3};
     submit(g, s, guarded, NULL);
     write_to(g, s, W, NULL);
-    guarded.guard.name = text_of(E);
+    guarded.guard.path = text_of(E);
     submit(g, NULL, guarded, NULL);
     g->of[EAST].down = false;
     const struct wire_request *r = awaited(g, WEST, OP_NODE_TXN);
@@ -434,7 +434,7 @@ static void test_sequential_reads_see_what_a_transaction_has_read(void **state)
     commit(g, EAST, got(g, EAST, OP_NODE_TXN));
     reply_ok_at(&g->of[WEST].w, assert_read_is_upgraded(g, W), 20);
 
-    const struct wire_condition exists = {.test = WIRE_IF_EXISTS, .name = text_of(W)};
+    const struct lease_condition exists = {.test = LEASE_IF_EXISTS, .path = text_of(W)};
     struct wire_request txn = txn_of(gets, 1);
     txn.conditions = &exists;
     txn.conditions_count = 1;
@@ -448,7 +448,7 @@ static void test_list_of_the_root_sees_own_writes(void **state)
     struct cells *g = *state;
     struct wire_request operations[] = {named(OP_NODE_PUT, E), named(OP_NODE_GET, N),
                                         named(OP_NODE_CREATE, "/ls/local/w/q/job-")};
-    operations[2].kind = WIRE_FILE;
+    operations[2].kind = LEASE_FILE;
     operations[2].sequential = true;
     submit(g, NULL, txn_of(operations, 3), NULL);
     commit(g, EAST, got(g, EAST, OP_NODE_TXN));
@@ -511,17 +511,17 @@ static void test_write_with_a_distant_lock_is_a_transaction(void **state)
     struct outcome written = {.times = 0}, refused = {.times = 0};
     struct lockd_session *s = session_in(g, /* cache= */ false);
     struct wire_request put = named(OP_NODE_PUT, W);
-    put.guard.name = text_of("/ls/local/w/lock");
+    put.guard.path = text_of("/ls/local/w/lock");
     submit(g, s, put, NULL);
     answer_ok(g, WEST, got(g, WEST, OP_NODE_PUT));
 
-    put.guard.name = text_of(E);
+    put.guard.path = text_of(E);
     put.if_generation = 4;
     submit(g, s, put, &written);
     const struct wire_request *r = got(g, EAST, OP_NODE_TXN);
     assert_int_equal(r->then_count, 1);
     assert_int_equal(r->then[0].if_generation, 4);
-    assert_text(r->then[0].guard.name, E);
+    assert_text(r->then[0].guard.path, E);
     assert_int_equal(r->partners_count, 1);
     commit(g, EAST, r);
     assert_outcome(&written, LOCKD_OK);
@@ -544,7 +544,7 @@ static void test_refused_write_is_retried_as_a_transaction(void **state)
     g->epoch = 0;
     struct lockd_session *s = session_in(g, /* cache= */ false);
     struct wire_request put = named(OP_NODE_PUT, E);
-    put.guard.name = text_of(W);
+    put.guard.path = text_of(W);
     submit(g, s, put, &overtaken);
     submit(g, s, put, &last);
     publish_map(g, "east");

@@ -14,7 +14,7 @@ static struct story {
     uint64_t watch[CELLS]; /* The id of the last watch set at each cell. */
     uint64_t from[CELLS];
     int adds;
-    struct wire_stat stat;
+    struct lease_stat stat;
 } story;
 
 static void send_moved(int cell)
@@ -59,7 +59,7 @@ static void write_at(uint64_t revision)
                      (struct wire_event){.change = WIRE_WRITTEN,
                                          .revision = revision,
                                          .name = text_from(NAME),
-                                         .kind = WIRE_FILE});
+                                         .kind = LEASE_FILE});
 }
 
 static struct lockd_watch *watch_from(uint64_t from, struct outcome *o)
@@ -87,7 +87,7 @@ static void expect_event(struct lockd_watch *watch, enum lockd_change change, ui
 static int setup(void **state)
 {
     (void)state;
-    story = (struct story){.owner = EAST, .stat = {.kind = WIRE_FILE}};
+    story = (struct story){.owner = EAST, .stat = {.kind = LEASE_FILE}};
     cells_begin(&g, MAP, serve);
     g.cells[EAST].revision = 10;
     return 0;
@@ -117,7 +117,7 @@ static void a_move_is_one_gap_between_the_changes(void **state)
     cells_run(&g, 5000);
     write_at(51);
     cells_run(&g, 100);
-    assert_int_equal(story.from[WEST], WIRE_ANY);
+    assert_int_equal(story.from[WEST], LEASE_ANY);
     expect_event(watch, LOCKD_GAP, 50);
     expect_event(watch, LOCKD_WRITTEN, 51);
     assert_null(engine_watch_next(watch, g.now_ms));
@@ -207,7 +207,8 @@ static void an_observer_reports_only_real_changes(void **state)
     (void)state;
     struct lockd_observer *observer = NULL;
     story.stat =
-        (struct wire_stat){.kind = WIRE_FILE, .lock_token = 5, .revision = 6, .generation = 2};
+        (struct lease_stat){.kind = LEASE_FILE, .lock_token = 5, .revision = 6,
+                            .content_generation = 2};
     assert_int_equal(engine_observe(g.entry_engine, g.now_ms, NAME, NULL, NULL, &observer),
                      LOCKD_OK);
     cells_run(&g, 1000);
@@ -218,8 +219,8 @@ static void an_observer_reports_only_real_changes(void **state)
     cells_run(&g, 3000);
     assert_null(engine_observer_next(observer, g.now_ms));
 
-    story.stat = (struct wire_stat){
-        .kind = WIRE_FILE, .lock_token = 60, .revision = 61, .generation = 3};
+    story.stat = (struct lease_stat){
+        .kind = LEASE_FILE, .lock_token = 60, .revision = 61, .content_generation = 3};
     move_to(NORTH, 70);
     cells_run(&g, 3000);
     struct lockd_leader *leader = engine_observer_next(observer, g.now_ms);

@@ -23,7 +23,7 @@ static void *failing_realloc(void *block, size_t size)
 
 #define TEXT(text)                                                                             \
     {                                                                                          \
-        .data = (text), .size = sizeof(text) - 1                                               \
+        .chars = (text), .size = sizeof(text) - 1                                               \
     }
 
 enum { CLIENT = 7, TAG = 3 };
@@ -66,9 +66,9 @@ static void start(struct scene *s)
 /* The conditions that a parsed request has by default. */
 static struct wire_request request_of(struct wire_request request)
 {
-    request.if_generation = request.if_generation == 0 ? WIRE_ANY : request.if_generation;
-    request.if_instance = WIRE_ANY;
-    request.mode = WIRE_EXCLUSIVE;
+    request.if_generation = request.if_generation == 0 ? LEASE_ANY : request.if_generation;
+    request.if_instance = LEASE_ANY;
+    request.mode = LEASE_EXCLUSIVE;
     return request;
 }
 
@@ -196,31 +196,31 @@ static void each_request_has_its_line(void **state)
     }
 }
 
-static const struct wire_condition conditions[] = {
-    {.test = WIRE_IF_EXISTS, .name = TEXT("/ls/a/seen")},
-    {.test = WIRE_IF_HELD, .guard = {.name = TEXT("/ls/a/l"), .mode = WIRE_SHARED, .token = 4}},
+static const struct lease_condition conditions[] = {
+    {.test = LEASE_IF_EXISTS, .path = TEXT("/ls/a/seen")},
+    {.test = LEASE_IF_HELD, .guard = {.path = TEXT("/ls/a/l"), .mode = LEASE_SHARED, .token = 4}},
 };
 static const struct wire_request then_operations[] = {
     {.method = OP_NODE_PUT,
      .name = TEXT("/ls/local/f"),
      .content = TEXT("secret"),
      .if_generation = 3,
-     .if_instance = WIRE_ANY},
+     .if_instance = LEASE_ANY},
     {.method = OP_NODE_GET,
      .name = TEXT("/ls/a/read"),
-     .if_generation = WIRE_ANY,
-     .if_instance = WIRE_ANY},
+     .if_generation = LEASE_ANY,
+     .if_instance = LEASE_ANY},
     {.method = OP_NODE_CREATE,
      .name = TEXT("/ls/a/q/"),
-     .if_generation = WIRE_ANY,
-     .if_instance = WIRE_ANY},
+     .if_generation = LEASE_ANY,
+     .if_instance = LEASE_ANY},
 };
 static const struct wire_request else_operations[] = {
     {.method = OP_NODE_SET_ACL,
      .name = TEXT("/ls/a/other"),
      .acl = {TEXT("ops")},
-     .if_generation = WIRE_ANY,
-     .if_instance = WIRE_ANY},
+     .if_generation = LEASE_ANY,
+     .if_instance = LEASE_ANY},
 };
 static const struct wire_result results[3] = {
     {.has_stat = true}, {.has_stat = true}, {.name = TEXT("/ls/a/q/0000000000000009")}};
@@ -320,9 +320,9 @@ static void without_memory_a_line_has_no_details(void **state)
     const struct wire_request delete = {
         .method = OP_NODE_DELETE,
         .name = TEXT("/ls/a/f"),
-        .if_generation = WIRE_ANY,
-        .if_instance = WIRE_ANY,
-        .guard = {.name = {.data = name, .size = sizeof name}},
+        .if_generation = LEASE_ANY,
+        .if_instance = LEASE_ANY,
+        .guard = {.path = {.chars = name, .size = sizeof name}},
     };
     start(s);
     fail_after = 2;
@@ -419,7 +419,7 @@ static void make_long_lines(struct scene *s, unsigned count)
     for (unsigned i = 0; i < count; i++) {
         ask(s, TAG,
             (struct wire_request){.method = OP_NODE_PUT,
-                                  .name = {.data = name, .size = sizeof name}});
+                                  .name = {.chars = name, .size = sizeof name}});
         answer(s, TAG, (struct wire_reply){.method = OP_NODE_PUT, .error = WIRE_BAD_NAME});
     }
     audit_flush(s->audit);
@@ -487,7 +487,7 @@ static void outstanding_requests_are_limited(void **state)
     struct scene *s = *state;
     start(s);
     for (uint64_t tag = 1; tag <= GETS; tag++) {
-        const struct wire_text text = {.data = name, .size = tag <= LARGE ? NAME : 1};
+        const struct bytes text = {.chars = name, .size = tag <= LARGE ? NAME : 1};
         ask(s, tag, (struct wire_request){.method = OP_NODE_GET, .name = text});
     }
     for (unsigned i = 0; i < 2; i++) {

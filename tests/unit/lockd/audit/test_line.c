@@ -16,7 +16,7 @@
 
 #define NAME(text)                                                                             \
     {                                                                                          \
-        .data = (text), .size = sizeof(text) - 1                                               \
+        .chars = (text), .size = sizeof(text) - 1                                               \
     }
 #define HEAD "{\"time\":\"T\",\"replica\":3,\"from\":\"h:1\",\"principal\":\"p\""
 
@@ -40,7 +40,7 @@ static const struct {
       .name = NAME("/ls/a/l"),
       .result = "ok",
       .session = 0x5f,
-      .mode = WIRE_SHARED,
+      .mode = LEASE_SHARED,
       .token = 8,
       .dropped = 2},
      ",\"method\":\"lock.acquire\",\"name\":\"/ls/a/l\",\"result\":\"ok\","
@@ -77,7 +77,7 @@ static void text_is_escaped(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
         struct audit_entry entry = lines[i].entry;
-        entry.if_generation = entry.if_instance = WIRE_ANY;
+        entry.if_generation = entry.if_instance = LEASE_ANY;
         char *line = print(entry);
         assert_memory_equal(line, HEAD, sizeof HEAD - 1);
         assert_string_equal(line + sizeof HEAD - 1, lines[i].line);
@@ -105,7 +105,7 @@ static void long_names_are_cut_between_characters(void **state)
         for (size_t at = head; at + 1 < sizeof name; at += 2) {
             memcpy(name + at, "\xc3\xbc", 2);
         }
-        char *line = print((struct audit_entry){.name = {.data = name, .size = sizeof name - 1},
+        char *line = print((struct audit_entry){.name = {.chars = name, .size = sizeof name - 1},
                                                 .result = "bad_name"});
         const char *end = strstr(line, "\",\"result\"");
         assert_non_null(end);
@@ -113,7 +113,7 @@ static void long_names_are_cut_between_characters(void **state)
         free(line);
     }
     memset(name, '\x01', sizeof name); /* Takes the most space. */
-    free(print((struct audit_entry){.name = {.data = name, .size = sizeof name},
+    free(print((struct audit_entry){.name = {.chars = name, .size = sizeof name},
                                     .result = "bad_name"}));
 }
 
@@ -122,9 +122,9 @@ static const struct {
     const char *details;
 } details[] = {
     {{.method = OP_NODE_PUT, .content = NAME("secret")}, ""},
-    {{.method = OP_NODE_SET_ACL, .acl = {NAME("a\"b"), {.data = NULL}, NAME("")}},
+    {{.method = OP_NODE_SET_ACL, .acl = {NAME("a\"b"), {.chars = NULL}, NAME("")}},
      ",\"read\":\"a\\\"b\",\"change\":\"\""},
-    {{.method = OP_NODE_SET_ACL, .acl = {{.data = NULL}, NAME("w"), {.data = NULL}}},
+    {{.method = OP_NODE_SET_ACL, .acl = {{.chars = NULL}, NAME("w"), {.chars = NULL}}},
      ",\"write\":\"w\""},
     {{.method = OP_MEMBER_ADD, .replica = 4, .address = NAME("h:4")},
      ",\"member\":4,\"address\":\"h:4\""},
@@ -138,15 +138,15 @@ static const struct {
     {{.method = OP_CELL_CONFIGURE,
       .sets_quota = true,
       .principal = NAME("web"),
-      .quota_nodes = WIRE_ANY,
-      .quota_bytes = WIRE_ANY},
+      .quota_nodes = LEASE_ANY,
+      .quota_bytes = LEASE_ANY},
      ",\"owner\":\"web\""},
     {{.method = OP_NODE_PUT,
       .content = NAME("secret"),
       .ttl_ms = 5000,
-      .guard = {.name = NAME("/ls/local/l"), .mode = WIRE_SHARED, .token = 7}},
+      .guard = {.path = NAME("/ls/local/l"), .mode = LEASE_SHARED, .token = 7}},
      ",\"if_held\":\"/ls/a/l:shared:7\",\"ttl_ms\":5000"},
-    {{.method = OP_NODE_DELETE, .guard = {.name = NAME("/ls/local/l")}},
+    {{.method = OP_NODE_DELETE, .guard = {.path = NAME("/ls/local/l")}},
      ",\"if_lock\":\"/ls/a/l\""},
     {{.method = OP_LOCK_ACQUIRE, .places = 3}, ",\"places\":3"},
     {{.method = OP_LOCK_ACQUIRE, .parents = true, .ephemeral = true},
@@ -160,22 +160,22 @@ static void the_longest_line_has_a_limit(void **state)
     (void)state;
     char name[4 * AUDIT_NAME_MAX];
     memset(name, '\x01', sizeof name);
-    const struct wire_text worst = {.data = name, .size = sizeof name};
-    const struct wire_text acl = {.data = name, .size = WIRE_ACL_NAME_MAX};
+    const struct bytes worst = {.chars = name, .size = sizeof name};
+    const struct bytes acl = {.chars = name, .size = LEASE_ACL_NAME_MAX};
     struct wire_buffer b = {.data = NULL};
     audit_print_details(
         &b, "a",
         &(struct wire_request){
             .method = OP_NODE_SET_ACL,
             .acl = {acl, acl, acl},
-            .guard = {.name = worst, .mode = WIRE_EXCLUSIVE, .token = WIRE_NUMBER_MAX}});
+            .guard = {.path = worst, .mode = LEASE_EXCLUSIVE, .token = WIRE_NUMBER_MAX}});
     free(print((struct audit_entry){.method = OP_NODE_TXN,
                                     .name = worst,
                                     .result = "unknown_outcome",
                                     .section = "then",
                                     .index = 127,
                                     .op = OP_NODE_SET_ACL,
-                                    .details = {.data = b.data, .size = b.size}}));
+                                    .details = {.chars = b.data, .size = b.size}}));
     wire_buffer_free(&b);
 }
 
@@ -202,7 +202,7 @@ static void orders_show_only_step_and_name(void **state)
                                              .piece.data = bytes_of("private", 7)},
                        &w);
     const struct wire_request requests[] = {
-        {.method = OP_GROUP_ORDER, .content = {.data = (const char *)room, .size = w.size}},
+        {.method = OP_GROUP_ORDER, .content = bytes_of(room, w.size)},
         {.method = OP_GROUP_ORDER, .content = NAME("malformed")},
         {.method = OP_GROUP_TAKE, .ticket = {.number = 1, .secret = 2}},
     };

@@ -65,12 +65,12 @@ static void on_failed(void *context, uint64_t cell, bool refused, const char *wh
 
 /* ------------------------------------------------------------ the other cell */
 
-static struct wire_text text(const char *word)
+static struct bytes text(const char *word)
 {
-    return (struct wire_text){.data = word, .size = strlen(word)};
+    return (struct bytes){.chars = word, .size = strlen(word)};
 }
 
-static void answer(struct wire_text line)
+static void answer(struct bytes line)
 {
     const struct wire_status status = {.version = text("1"),
                                        .cell = text("west"),
@@ -97,7 +97,7 @@ static void answer(struct wire_text line)
         /* A route sends nothing else; in particular, it doesn't read the group's map. */
         assert_int_equal(request.method, OP_GROUP_RELAY);
         assert_true(w.taken_count < TAKEN_MAX);
-        w.taken[w.taken_count++] = (uint8_t)request.content.data[0];
+        w.taken[w.taken_count++] = (uint8_t)request.content.chars[0];
         w.taken_size = request.content.size;
     }
     wire_print_reply(&out, &reply);
@@ -127,7 +127,7 @@ static void serve(void)
         wire_append(&w.in, input, (size_t)size);
         for (const char *end; (end = memchr(w.in.data, '\n', w.in.size)) != NULL;) {
             const size_t line = (size_t)(end - w.in.data);
-            answer((struct wire_text){.data = w.in.data, .size = line});
+            answer((struct bytes){.chars = w.in.data, .size = line});
             w.in.size -= line + 1;
             memmove(w.in.data, end + 1, w.in.size);
         }

@@ -190,9 +190,9 @@ static inline struct conn_shared *share(struct world *w, const char *text)
     return conn_shared_new(w->conns, &bytes);
 }
 
-static inline struct wire_text text_of(const char *text)
+static inline struct bytes text_of(const char *text)
 {
-    return (struct wire_text){.data = text, .size = strlen(text)};
+    return (struct bytes){.chars = text, .size = strlen(text)};
 }
 
 /* From now on, only requests take time. */

@@ -48,7 +48,7 @@ static void on_request(void *context, uint64_t now_ms, uint64_t client, uint64_t
     struct world *w = context;
     assert_true(now_ms <= clock_boottime_ms());
     assert_int_equal(request->method, OP_NODE_GET);
-    assert_memory_equal(request->name.data, "/ls/a/f", 7);
+    assert_memory_equal(request->name.chars, "/ls/a/f", 7);
     assert_string_equal(clients_principal(w->clients, client),
                         principals[clients_port(w->clients, client)]);
     w->requests++;
@@ -250,8 +250,8 @@ static void events_reach_all_threads(void **state)
                                                 .event = {.change = WIRE_DELETED,
                                                           .revision = revision,
                                                           .count = 1,
-                                                          .name = {"/ls/a/f", 7},
-                                                          .kind = WIRE_FILE}};
+                                                          .name = BYTES_LITERAL("/ls/a/f"),
+                                                          .kind = LEASE_FILE}};
         clients_set_event(w->clients, &event);
         for (int i = 0; i < CLIENTS; i++) {
             clients_tell(w->clients, numbers[i], (uint64_t)i);
@@ -306,7 +306,8 @@ static void ends_and_slow_readers_are_reported(void **state)
     const uint64_t last = w->last;
     static char text[16 * 1024];
     memset(text, 'x', sizeof text);
-    struct wire_notification event = {.notice = WIRE_WATCH_END, .master = {text, sizeof text}};
+    struct wire_notification event =
+        {.notice = WIRE_WATCH_END, .master = {.chars = text, .size = sizeof text}};
     for (int i = 0; i < 100; i++) { /* More than the socket has room for. */
         clients_notify(w->clients, last, &event);
     }
@@ -344,7 +345,8 @@ static void full_buffers_are_reported(void **state)
     const uint64_t begun_ms = clock_boottime_ms();
     static char text[16 * 1024];
     memset(text, 'x', sizeof text);
-    struct wire_notification event = {.notice = WIRE_WATCH_END, .master = {text, sizeof text}};
+    struct wire_notification event =
+        {.notice = WIRE_WATCH_END, .master = {.chars = text, .size = sizeof text}};
     struct wire_budget row;
     exchange(w, 1);
     clients_fit_buffers(w->clients, /* free_bytes= */ 0);
@@ -358,7 +360,7 @@ static void full_buffers_are_reported(void **state)
     }
     assert_int_equal(row.limit, CONN_BUFFERED_MIN);
     assert_in_range(row.user_amount, row.limit / 2, row.used);
-    assert_string_equal(row.user.data, clients_principal(w->clients, w->last));
+    assert_string_equal(row.user.chars, clients_principal(w->clients, w->last));
     while (w->forgotten == 0 && in_time(begun_ms)) {
         clients_notify(w->clients, w->last, &event);
         turn(w);

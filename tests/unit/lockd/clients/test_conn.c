@@ -172,7 +172,7 @@ static void events_precede_the_reply(void **state)
     struct conn_shared *tail = share(w, "event\n");
     conn_notify(w->conns, 1, text_of("an "), tail);
     conn_shared_release(tail);
-    struct wire_text id;
+    struct bytes id;
     struct wire_buffer *out = conn_reply_begin(w->conns, 1, w->tag, &id);
     assert_non_null(out);
     wire_append(out, "reply\n", 6);
@@ -188,7 +188,7 @@ static void events_precede_the_reply(void **state)
 static void a_lost_notification_closes(void **state)
 {
     struct world *w = *state;
-    conn_notify(w->conns, 3, (struct wire_text){.data = NULL}, NULL);
+    conn_notify(w->conns, 3, (struct bytes){.chars = NULL}, NULL);
     conns_flush(w->conns);
     assert_int_equal(w->forgotten, 1);
     assert_false(read_client(w, 2));
@@ -225,7 +225,7 @@ static void send_requests(struct world *w, const char *line, unsigned times)
 static void answer(struct world *w, size_t bytes)
 {
     static const char text[8192];
-    struct wire_text id;
+    struct bytes id;
     struct wire_buffer *out = conn_reply_begin(w->conns, 1, w->tag, &id);
     for (size_t left = bytes; left > 0;) {
         const size_t size = left < sizeof text ? left : sizeof text;
@@ -343,7 +343,7 @@ static void only_readable_connections_are_behind(void **state)
     read_clients(w);
     const uint64_t left = 1 + 2 + 3 - w->clients[0] - w->clients[1];
     assert_true(conns_has_deferred(w->conns));
-    conn_notify(w->conns, left, (struct wire_text){.data = much, .size = sizeof much}, NULL);
+    conn_notify(w->conns, left, (struct bytes){.chars = much, .size = sizeof much}, NULL);
     assert_false(conns_has_deferred(w->conns));
     assert_false(conns_resume(w->conns));
 }

@@ -65,7 +65,7 @@ static void on_request(void *context, uint64_t now_ms, uint64_t client, uint64_t
     w->requests++;
     w->client = client;
     w->tag = tag;
-    snprintf(w->name, sizeof w->name, "%.*s", (int)request->name.size, request->name.data);
+    snprintf(w->name, sizeof w->name, "%.*s", (int)request->name.size, request->name.chars);
 }
 
 static void on_identified(void *context, uint64_t client, const struct certified *who)

@@ -134,7 +134,7 @@ static void serve(struct world *w, const struct flood *f)
     memset(message, 'x', f->reply_bytes);
     if (f->serve_ms > 0 && clock_ms % f->serve_ms < STEP_MS && w->answered < w->outcome.taken) {
         struct wire_reply reply = {.error = WIRE_DENIED,
-                                   .message = {.data = message, .size = f->reply_bytes}};
+                                   .message = {.chars = message, .size = f->reply_bytes}};
         conns_reply(w->conns, /* client= */ 1, w->tags[w->answered++ % TAGS_MAX], &reply);
     }
 }

@@ -96,7 +96,7 @@ static void replies_stay_the_same(void **state)
     struct channel *c = open_channel();
     for (size_t i = 0; i < COUNT(replies); i++) {
         struct wire_reply reply = replies[i];
-        reply.id = (struct wire_text){.data = NULL};
+        reply.id = (struct bytes){.chars = NULL};
         message_pack_reply(c, &reply);
     }
     channel_send(c);

@@ -39,7 +39,7 @@ static int compare_names(const void *a, const void *b)
 /* Sorts the names, because their order in an invalidation doesn't matter. */
 static inline void print_names(const struct service_event *event, char text[NAMES_TEXT])
 {
-    struct bytes names[SERVICE_INVALIDATE_MAX];
+    struct bytes names[WIRE_INVALIDATE_MAX];
     size_t used = 0;
     text[0] = '\0';
     if (event->names_count == 0) {

@@ -139,16 +139,16 @@ static bool is_write(enum operation op)
 }
 
 static enum lease_rc try(struct cell *cell, uint32_t i, enum who who, uint64_t tag,
-                         enum service_level level)
+                         enum wire_level level)
 {
     const bool session =
         operations[i].op == OP_LOCK_ACQUIRE || operations[i].op == OP_NODE_OPEN;
     struct service_request request =
         request_by(who, operations[i].op, tag, session ? who + 1 : 0, operations[i].name);
-    const struct service_watch watch = {.watch = 1,
+    const struct wire_watch watch = {.watch = 1,
                                         .name = request.name,
-                                        .scope = SERVICE_SCOPE_NODE,
-                                        .watched = SERVICE_WATCH_ALL,
+                                        .scope = WIRE_SCOPE_NODE,
+                                        .watched = WIRE_WATCHED_ALL,
                                         .from = LEASE_ANY,
                                         .if_instance = LEASE_ANY};
     request.watches = &watch;
@@ -159,13 +159,13 @@ static enum lease_rc try(struct cell *cell, uint32_t i, enum who who, uint64_t t
     request.ephemeral = operations[i].makes;
     request.level = level;
     const struct service_reply *reply = done_by(cell, &request);
-    assert_int_equal(reply->level, level == SERVICE_LEASE ? SERVICE_LINEARIZABLE : level);
+    assert_int_equal(reply->level, level == WIRE_LEASE ? WIRE_LINEARIZABLE : level);
     assert_int_equal(reply->outcome, reply->rc == LEASE_OK ? SERVICE_DONE : SERVICE_REFUSED);
     return reply->rc;
 }
 
 static void judge(struct cell *cell, uint32_t i, uint32_t who, uint64_t tag,
-                  enum service_level level)
+                  enum wire_level level)
 {
     const bool may = who == ROOT || strchr(operations[i].may, principals[who][0]) != NULL;
     const enum lease_rc expected = may ? operations[i].rc : LEASE_DENIED;
@@ -182,12 +182,12 @@ static void each_principal_has_its_rights(void **state)
     for (uint32_t i = 0; i < sizeof operations / sizeof *operations; i++) {
         for (uint32_t who = 0; who < PRINCIPALS; who++) {
             struct cell *cell = start_guarded();
-            judge(cell, i, who, 100, SERVICE_LINEARIZABLE);
+            judge(cell, i, who, 100, WIRE_LINEARIZABLE);
             const enum operation op = operations[i].op;
             const bool levels = !is_write(op) && op != OP_LOCK_LIST && op != OP_LOCK_CHECK &&
                                 op != OP_WATCH_ADD;
-            for (uint32_t level = 1; levels && level <= SERVICE_STALE; level++) {
-                judge(cell, i, who, 100 + level, (enum service_level)level);
+            for (uint32_t level = 1; levels && level <= WIRE_STALE; level++) {
+                judge(cell, i, who, 100 + level, (enum wire_level)level);
             }
             cell_free(cell);
         }
@@ -270,7 +270,7 @@ static void lists_show_what_may_be_read(void **state)
     done_by(cell, &request);
     assert_string_equal(seen.text, "acl d-");
     request = request_by(READER, OP_NODE_LIST, 101, 0, "/ls/test");
-    request.level = SERVICE_STALE;
+    request.level = WIRE_STALE;
     done_by(cell, &request);
     assert_string_equal(seen.text, "acl d");
 
@@ -383,7 +383,7 @@ static void readers_see_the_failed_holder(void **state)
 /* --------------------------------------------------------------------- watches */
 
 static void watch_by(struct watching *w, enum who who, uint64_t tag,
-                     const struct service_watch *watch)
+                     const struct wire_watch *watch)
 {
     struct service_request request = request_by(who, OP_WATCH_ADD, tag, 0, "");
     request.watches = watch;
@@ -394,8 +394,8 @@ static void watch_by(struct watching *w, enum who who, uint64_t tag,
 static void watch_all(struct watching *w, enum who who, uint64_t tag, uint64_t watch,
                       uint64_t from)
 {
-    struct service_watch all =
-        watch_of(watch, "/ls/test", SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ALL);
+    struct wire_watch all =
+        watch_of(watch, "/ls/test", WIRE_SCOPE_SUBTREE, WIRE_WATCHED_ALL);
     all.from = from;
     watch_by(w, who, tag, &all);
 }
@@ -430,7 +430,7 @@ static void events_need_the_right_to_read(void **state)
 
 static void watch_contents(struct watching *w, enum who who, uint64_t tag, uint64_t watch)
 {
-    struct service_watch file = watch_of(watch, W("f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL);
+    struct wire_watch file = watch_of(watch, W("f"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL);
     file.from = w->base;
     file.content = file.old = true;
     watch_by(w, who, tag, &file);
@@ -479,7 +479,7 @@ static void take_step(struct watching *w, uint64_t tag, const char *step)
 
 static bool receives_secret(struct watching *w, enum who who, uint64_t tag)
 {
-    struct service_watch all = watch_of(tag, "/ls/local", SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ALL);
+    struct wire_watch all = watch_of(tag, "/ls/local", WIRE_SCOPE_SUBTREE, WIRE_WATCHED_ALL);
     all.from = w->base;
     all.content = all.old = true;
     struct service_request request = request_by(who, OP_WATCH_ADD, tag, 0, "");
@@ -584,9 +584,9 @@ static void a_page_is_set_whole_or_not_at_all(void **state)
 {
     (void)state;
     struct watching *w = watching_new(start_guarded());
-    const struct service_watch page[] = {
-        watch_of(1, W("open"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL),
-        watch_of(2, W("d/f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL),
+    const struct wire_watch page[] = {
+        watch_of(1, W("open"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL),
+        watch_of(2, W("d/f"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL),
     };
     struct service_request request = request_by(WRITER, OP_WATCH_ADD, 100, 0, "");
     request.watches = page;

@@ -68,7 +68,7 @@ static void the_largest_user_is_refused_sessions_first(void **state)
     service_budgets(cell->replica[0].s, &report);
     assert_int_equal(report.rows[0].used, SESSIONS);
     assert_int_equal(report.rows[0].user_amount, 1024);
-    assert_memory_equal(report.rows[0].user.data, "leak", 4);
+    assert_memory_equal(report.rows[0].user.chars, "leak", 4);
     cell_free(cell);
 }
 
@@ -97,10 +97,10 @@ static void a_principal_without_rights_gets_few_sessions(void **state)
 static uint32_t watch_all(struct cell *cell, const char *principal, uint64_t client)
 {
     for (uint32_t count = 0;; count++) {
-        const struct service_watch watch = {.watch = ++last_tag,
+        const struct wire_watch watch = {.watch = ++last_tag,
                                             .name = text("/ls/test/f"),
-                                            .scope = SERVICE_SCOPE_NODE,
-                                            .watched = SERVICE_WATCH_ALL,
+                                            .scope = WIRE_SCOPE_NODE,
+                                            .watched = WIRE_WATCHED_ALL,
                                             .from = LEASE_ANY,
                                             .if_instance = LEASE_ANY};
         submit(cell, 0,

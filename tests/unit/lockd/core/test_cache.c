@@ -398,7 +398,7 @@ static void test_many_names_take_several_invalidations(void **state)
     open_session(cell, m, 1, W1);
     open_cache(cell, m, 2, R1);
     uint64_t tag = 10;
-    enum { MANY = SERVICE_INVALIDATE_MAX + 1 };
+    enum { MANY = WIRE_INVALIDATE_MAX + 1 };
     for (int i = 0; i < MANY; i++) { /* Ephemeral nodes, deleted with their session. */
         char name[64];
         snprintf(name, sizeof name, "/ls/test/e%04d", i);

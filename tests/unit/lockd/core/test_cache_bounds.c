@@ -162,7 +162,7 @@ static void test_commands_share_invalidated_absences(void **state)
 
     /* All commands wait for all acknowledgements. */
     acknowledge(crowd.cell, crowd.m, ++crowd.tag, R1, 1);
-    assert_int_equal(cached(&crowd), ABSENCES - SERVICE_INVALIDATE_MAX);
+    assert_int_equal(cached(&crowd), ABSENCES - WIRE_INVALIDATE_MAX);
     assert_int_equal(held_count(crowd.cell, crowd.m), COMMANDS + 1);
     acknowledge_crowd(&crowd, 1);
     assert_int_equal(held_count(crowd.cell, crowd.m), 0);

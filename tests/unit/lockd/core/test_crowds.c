@@ -109,7 +109,7 @@ static void reads_time_out_together(void **state)
     for (uint64_t i = 0; i < CROWD; i++) {
         struct service_request read = request_of(OP_NODE_STAT, FIRST_TAG + i, /* session= */ 0);
         read.name = bytes_of("/ls/test/lock", 13);
-        read.level = SERVICE_SEQUENTIAL;
+        read.level = WIRE_SEQUENTIAL;
         read.wait_ms = 500;
         read.min_revision = 1000;
         submit(cell, 1, &read);

@@ -207,7 +207,7 @@ static void a_stat_has_the_time_left(void **state)
     stat.name = write.name;
     assert_in_range(run(cell, m, stat)->origin.ttl_left_ms, 19900, 20100);
     stat.tag++;
-    stat.level = SERVICE_STALE;
+    stat.level = WIRE_STALE;
     assert_in_range(run(cell, (m + 1) % 3, stat)->origin.ttl_left_ms, 20000,
                     20000 + 2 * LEASE_CLOCK_STEP_MS);
     cell_free(cell);

@@ -24,7 +24,7 @@ static struct pair linked_group(uint32_t replicas)
     return p;
 }
 
-static enum service_outcome read_at(const struct pair *p, uint32_t index, enum service_level level)
+static enum service_outcome read_at(const struct pair *p, uint32_t index, enum wire_level level)
 {
     struct service_request request = about(OP_NODE_GET, "/ls/g/d/f");
     request.level = level;
@@ -35,15 +35,15 @@ static enum service_outcome read_at(const struct pair *p, uint32_t index, enum s
 
 static void assert_serves(const struct pair *p, uint32_t index)
 {
-    assert_int_equal(read_at(p, index, SERVICE_LINEARIZABLE), SERVICE_DONE);
+    assert_int_equal(read_at(p, index, WIRE_LINEARIZABLE), SERVICE_DONE);
     assert_false(status_of(p->east, index).report.group_waiting);
 }
 
 static void assert_waits(const struct pair *p, uint32_t index)
 {
-    assert_int_equal(read_at(p, index, SERVICE_LINEARIZABLE), SERVICE_NOT_MASTER);
-    assert_int_equal(read_at(p, index, SERVICE_SEQUENTIAL), SERVICE_NOT_MASTER);
-    assert_int_equal(read_at(p, index, SERVICE_STALE), SERVICE_DONE);
+    assert_int_equal(read_at(p, index, WIRE_LINEARIZABLE), SERVICE_NOT_MASTER);
+    assert_int_equal(read_at(p, index, WIRE_SEQUENTIAL), SERVICE_NOT_MASTER);
+    assert_int_equal(read_at(p, index, WIRE_STALE), SERVICE_DONE);
     assert_false(status_of(p->east, index).paxos.serving);
     assert_true(status_of(p->east, index).report.group_waiting);
 }
@@ -87,13 +87,13 @@ static void after_a_restart_no_replica_serves_until_the_cell_is_confirmed(void *
     const uint32_t master = restart(&p, 3), follower = (master + 1) % 3;
     pass(p.east, LONG_MS);
     assert_waits(&p, master);
-    assert_int_equal(read_at(&p, follower, SERVICE_SEQUENTIAL), SERVICE_NOT_MASTER);
-    assert_int_equal(read_at(&p, follower, SERVICE_STALE), SERVICE_DONE);
+    assert_int_equal(read_at(&p, follower, WIRE_SEQUENTIAL), SERVICE_NOT_MASTER);
+    assert_int_equal(read_at(&p, follower, WIRE_STALE), SERVICE_DONE);
 
     confirm(&p, master, p.east->now_ms);
     pass(p.east, LONG_MS);
     assert_serves(&p, master);
-    assert_int_equal(read_at(&p, follower, SERVICE_SEQUENTIAL), SERVICE_DONE);
+    assert_int_equal(read_at(&p, follower, WIRE_SEQUENTIAL), SERVICE_DONE);
     pair_free(&p);
 }
 
@@ -224,7 +224,7 @@ static void only_a_long_time_without_a_majority_ends_the_standing(void **state)
         replica_stop(&p.east->replica[master]);
         replica_stop(&p.east->replica[next]);
         pass(p.east, is_long ? PAXOS_STANDING_MS : PAXOS_STANDING_MS / 2);
-        assert_int_equal(read_at(&p, (next + 1) % 3, SERVICE_SEQUENTIAL), SERVICE_DONE);
+        assert_int_equal(read_at(&p, (next + 1) % 3, WIRE_SEQUENTIAL), SERVICE_DONE);
         replica_start(p.east, master);
         replica_start(p.east, next);
         await_any_master(p.east, 3);
@@ -247,7 +247,7 @@ static void rare_heartbeats_are_no_outage_and_leave_the_map_readable(void **stat
     confirm(&p, 0, p.east->now_ms);
     pass(p.east, 2 * PAXOS_STANDING_MS);
     struct service_request map = about(OP_NODE_GET, "/ls/g/" GROUP_FILE);
-    map.level = SERVICE_STALE;
+    map.level = WIRE_STALE;
     map.max_age_ms = SERVICE_MAP_READ_MS;
     submit(p.east, 0, &map);
     settle(p.east);

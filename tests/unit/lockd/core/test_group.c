@@ -115,7 +115,7 @@ static void old_master_refuses_no_name(void **state)
     (void)state;
     struct pair p = pair_start(3);
     const uint32_t m = await_master(p.west);
-    const struct service_watch watch = {.watch = 1, .name = word("/ls/g/w")};
+    const struct wire_watch watch = {.watch = 1, .name = word("/ls/g/w")};
     const struct service_request put = about(OP_NODE_PUT, "/ls/g/w");
     const struct service_txn txn = {.then = &put, .then_count = 1};
     struct service_request requests[] = {
@@ -164,9 +164,9 @@ static void every_read_is_directed(void **state)
                                          OP_NODE_GET_ACL, OP_LOCK_LIST, OP_LOCK_CHECK,
                                          OP_NODE_PUT};
     for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++) {
-        for (unsigned level = SERVICE_LINEARIZABLE; level <= SERVICE_STALE; level++) {
+        for (unsigned level = WIRE_LINEARIZABLE; level <= WIRE_STALE; level++) {
             struct service_request request = about(ops[i], "/ls/g/d/f");
-            request.level = (enum service_level)level;
+            request.level = (enum wire_level)level;
             const struct answer *answer = execute(p.east, &request);
             assert_int_equal(answer->reply.rc, LEASE_MOVED);
             assert_int_equal(answer->directions.cell, id_of(p.west));

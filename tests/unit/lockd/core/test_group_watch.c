@@ -27,7 +27,7 @@ static void expect_kinds(struct watching *w, const char *expected)
 
 static void watch_from(struct watching *w, uint64_t id, const char *name, uint64_t from)
 {
-    struct service_watch watch = watch_of(id, name, SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ALL);
+    struct wire_watch watch = watch_of(id, name, WIRE_SCOPE_SUBTREE, WIRE_WATCHED_ALL);
     watch.from = from;
     set_one(w, 0, 5, next_tag(), &watch);
 }
@@ -92,7 +92,7 @@ static void contents_are_withheld_after_a_move(void **state)
     make_directory(p.east, "/ls/g/acl");
     make_directory(p.west, "/ls/g/acl");
     struct watching *w = watching_new(p.east);
-    struct service_watch watch = watch_of(1, "/ls/g/d", SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ALL);
+    struct wire_watch watch = watch_of(1, "/ls/g/d", WIRE_SCOPE_SUBTREE, WIRE_WATCHED_ALL);
     watch.from = revision_of(w, 0);
     watch.content = true;
     set_one(w, 0, 5, next_tag(), &watch);
@@ -170,10 +170,10 @@ static void the_root_has_no_watch_of_its_children(void **state)
     (void)state;
     struct pair p = pair_start(1);
     struct watching *w = watching_new(p.east);
-    const struct service_watch watches[] = {
-        watch_of(1, "/ls/local", SERVICE_SCOPE_NODE, SERVICE_WATCH_ACL),
-        watch_of(2, "/ls/local", SERVICE_SCOPE_CHILDREN, SERVICE_WATCH_ACL),
-        watch_of(3, "/ls/local", SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ACL),
+    const struct wire_watch watches[] = {
+        watch_of(1, "/ls/local", WIRE_SCOPE_NODE, WIRE_WATCH_ACL),
+        watch_of(2, "/ls/local", WIRE_SCOPE_CHILDREN, WIRE_WATCH_ACL),
+        watch_of(3, "/ls/local", WIRE_SCOPE_SUBTREE, WIRE_WATCH_ACL),
     };
     make_directory(p.east, "/ls/test/d");
     submit_watches(w, 0, 5, 1, watches, 3);
@@ -194,7 +194,7 @@ static void a_watch_with_a_cursor_is_redirected_like_a_read(void **state)
     (void)state;
     struct pair p = group_start(1);
     struct watching *w = watching_new(p.east), *west = watching_new(p.west);
-    struct service_watch watch = watch_of(1, "/ls/g/d", SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ALL);
+    struct wire_watch watch = watch_of(1, "/ls/g/d", WIRE_SCOPE_SUBTREE, WIRE_WATCHED_ALL);
     watch.has_cursor = true;
     set_one(w, 0, 5, 1, &watch);
     watch.cursor = (struct watch_cursor){

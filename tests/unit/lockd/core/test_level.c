@@ -11,7 +11,7 @@
 
 /* ------------------------------------------------------------------ requests */
 
-static struct service_request read_of(uint64_t tag, enum service_level level)
+static struct service_request read_of(uint64_t tag, enum wire_level level)
 {
     struct service_request request = request_of(OP_NODE_GET, tag, 0);
     request.name = bytes_of(NAME, strlen(NAME));
@@ -19,7 +19,7 @@ static struct service_request read_of(uint64_t tag, enum service_level level)
     return request;
 }
 
-static void read_at(struct cell *cell, uint32_t index, uint64_t tag, enum service_level level)
+static void read_at(struct cell *cell, uint32_t index, uint64_t tag, enum wire_level level)
 {
     const struct service_request request = read_of(tag, level);
     submit(cell, index, &request);
@@ -29,7 +29,7 @@ static void read_at(struct cell *cell, uint32_t index, uint64_t tag, enum servic
 static void read_behind(struct cell *cell, uint32_t index, uint64_t tag, uint64_t min_revision,
                         uint32_t wait_ms)
 {
-    struct service_request request = read_of(tag, SERVICE_SEQUENTIAL);
+    struct service_request request = read_of(tag, WIRE_SEQUENTIAL);
     request.min_revision = min_revision;
     request.wait_ms = wait_ms;
     submit(cell, index, &request);
@@ -37,7 +37,7 @@ static void read_behind(struct cell *cell, uint32_t index, uint64_t tag, uint64_
 
 static void read_fresh(struct cell *cell, uint32_t index, uint64_t tag, uint32_t max_age_ms)
 {
-    struct service_request request = read_of(tag, SERVICE_STALE);
+    struct service_request request = read_of(tag, WIRE_STALE);
     request.max_age_ms = max_age_ms;
     submit(cell, index, &request);
 }
@@ -51,7 +51,7 @@ static uint64_t put(struct cell *cell, uint32_t index, uint64_t tag, const char 
     return reply_to(cell, tag)->revision;
 }
 
-static void assert_level(const struct cell *cell, uint64_t tag, enum service_level level,
+static void assert_level(const struct cell *cell, uint64_t tag, enum wire_level level,
                          const char *content)
 {
     assert_int_equal(outcome_of(cell, tag), SERVICE_DONE);
@@ -82,11 +82,11 @@ static void reads_are_linearizable_by_default(void **state)
     struct cell *cell = cell_start(3);
     const uint32_t m = await_master(cell);
     put(cell, m, 1, "a");
-    read_at(cell, m, 2, SERVICE_LINEARIZABLE);
+    read_at(cell, m, 2, WIRE_LINEARIZABLE);
     turn(cell, m);
     assert_null(answer_to(cell, 2)); /* The read waits for a round. */
     settle(cell);
-    assert_level(cell, 2, SERVICE_LINEARIZABLE, "a");
+    assert_level(cell, 2, WIRE_LINEARIZABLE, "a");
     assert_false(reply_to(cell, 2)->has_age);
     cell_free(cell);
 }
@@ -100,13 +100,13 @@ static void a_lease_answers_without_a_round(void **state)
     const uint32_t m = await_master(cell);
     put(cell, m, 1, "a");
     pass(cell, 200);
-    read_at(cell, m, 2, SERVICE_LEASE);
+    read_at(cell, m, 2, WIRE_LEASE);
     turn(cell, m);
-    assert_level(cell, 2, SERVICE_LEASE, "a");
+    assert_level(cell, 2, WIRE_LEASE, "a");
     assert_true(reply_to(cell, 2)->has_age);
     assert_int_equal(reply_to(cell, 2)->age_ms, 0);
 
-    read_at(cell, another(m), 3, SERVICE_LEASE);
+    read_at(cell, another(m), 3, WIRE_LEASE);
     settle(cell);
     assert_int_equal(outcome_of(cell, 3), SERVICE_NOT_MASTER);
     cell_free(cell);
@@ -135,20 +135,20 @@ static void a_pause_ends_the_lease(void **state)
     const uint32_t m = await_master(cell);
     put(cell, m, 1, "a");
     pass(cell, 200);
-    read_at(cell, m, 2, SERVICE_LEASE); /* This read has come before the pause is noticed. */
+    read_at(cell, m, 2, WIRE_LEASE); /* This read has come before the pause is noticed. */
     service_paused(cell->replica[m].s, cell->now_ms);
-    read_at(cell, m, 3, SERVICE_LEASE);
+    read_at(cell, m, 3, WIRE_LEASE);
     turn(cell, m);
     assert_null(answer_to(cell, 2));
     assert_null(answer_to(cell, 3));
     settle(cell);
-    assert_level(cell, 2, SERVICE_LINEARIZABLE, "a");
-    assert_level(cell, 3, SERVICE_LINEARIZABLE, "a");
+    assert_level(cell, 2, WIRE_LINEARIZABLE, "a");
+    assert_level(cell, 3, WIRE_LINEARIZABLE, "a");
 
     pass(cell, 1000); /* Now each lease has begun after the pause. */
-    read_at(cell, m, 4, SERVICE_LEASE);
+    read_at(cell, m, 4, WIRE_LEASE);
     turn(cell, m);
-    assert_level(cell, 4, SERVICE_LEASE, "a");
+    assert_level(cell, 4, WIRE_LEASE, "a");
     cell_free(cell);
 }
 
@@ -159,11 +159,11 @@ static void without_firm_leases_it_is_linearizable(void **state)
     const uint32_t m = await_master(cell);
     put(cell, m, 1, "a");
     pass(cell, 200);
-    read_at(cell, m, 2, SERVICE_LEASE);
+    read_at(cell, m, 2, WIRE_LEASE);
     turn(cell, m);
     assert_null(answer_to(cell, 2));
     settle(cell);
-    assert_level(cell, 2, SERVICE_LINEARIZABLE, "a");
+    assert_level(cell, 2, WIRE_LINEARIZABLE, "a");
     assert_false(reply_to(cell, 2)->has_age);
     cell_free(cell);
 }
@@ -180,7 +180,7 @@ static void a_lease_that_ran_out_answers_nothing(void **state)
         put(cell, m, 1, "a");
         pass(cell, 200);
         cell->replica[m].cut = true;
-        read_at(cell, m, 2, SERVICE_LEASE);
+        read_at(cell, m, 2, WIRE_LEASE);
         cell->replica[m].paused = true;
         pass(cell, ms);
         cell->replica[m].paused = false;
@@ -208,11 +208,11 @@ static void a_lease_ends_before_another_master(void **state)
     uint64_t last_ms = 0;
     const uint64_t cut_ms = cell->now_ms;
     for (uint64_t tag = 2; cell->now_ms < cut_ms + 600; tag++) {
-        read_at(cell, m, tag, SERVICE_LEASE);
+        read_at(cell, m, tag, WIRE_LEASE);
         pass(cell, 5);
         const struct answer *answer = answer_to(cell, tag);
         if (answer != NULL && answer->reply.outcome == SERVICE_DONE) {
-            assert_int_equal(answer->reply.level, SERVICE_LEASE);
+            assert_int_equal(answer->reply.level, WIRE_LEASE);
             last_ms = answer->at_ms;
         }
     }
@@ -229,17 +229,17 @@ static void no_read_overtakes_a_page_of_watches(void **state)
     const uint32_t m = await_master(cell);
     put(cell, m, 1, "a");
     pass(cell, 200);
-    const struct service_watch watch = {.watch = 1,
+    const struct wire_watch watch = {.watch = 1,
                                         .name = bytes_of(NAME, strlen(NAME)),
-                                        .scope = SERVICE_SCOPE_NODE,
-                                        .watched = SERVICE_WATCH_ALL,
+                                        .scope = WIRE_SCOPE_NODE,
+                                        .watched = WIRE_WATCHED_ALL,
                                         .from = LEASE_ANY,
                                         .if_instance = LEASE_ANY};
     struct service_request request = request_of(OP_WATCH_ADD, 2, 0);
     request.watches = &watch;
     request.watches_count = 1;
     submit(cell, m, &request);
-    read_at(cell, m, 3, SERVICE_LEASE);
+    read_at(cell, m, 3, WIRE_LEASE);
     turn(cell, m);
     assert_null(answer_to(cell, 2));
     assert_null(answer_to(cell, 3));
@@ -268,13 +268,13 @@ static void a_sequential_read_waits_for_its_revision(void **state)
     read_behind(cell, f, 6, new, 0);
     read_behind(cell, m, 7, new, 0);
     settle(cell);
-    assert_level(cell, 3, SERVICE_SEQUENTIAL, "old");
+    assert_level(cell, 3, WIRE_SEQUENTIAL, "old");
     assert_int_equal(reply_to(cell, 3)->revision, old);
     assert_null(answer_to(cell, 4));
     assert_null(answer_to(cell, 5));
     assert_int_equal(outcome_of(cell, 6), SERVICE_TOO_OLD);
-    assert_int_equal(reply_to(cell, 6)->level, SERVICE_SEQUENTIAL);
-    assert_level(cell, 7, SERVICE_SEQUENTIAL, "new");
+    assert_int_equal(reply_to(cell, 6)->level, WIRE_SEQUENTIAL);
+    assert_level(cell, 7, WIRE_SEQUENTIAL, "new");
 
     const uint64_t asked_ms = cell->now_ms;
     pass(cell, 150);
@@ -284,7 +284,7 @@ static void a_sequential_read_waits_for_its_revision(void **state)
 
     cell->replica[f].cut = false;
     pass(cell, 500);
-    assert_level(cell, 4, SERVICE_SEQUENTIAL, "new");
+    assert_level(cell, 4, WIRE_SEQUENTIAL, "new");
     assert_int_equal(reply_to(cell, 4)->revision, new);
     cell_free(cell);
 }
@@ -296,11 +296,11 @@ static void a_wait_has_a_limit(void **state)
     const uint32_t m = await_master(cell);
     read_behind(cell, m, 1, LEASE_ANY - 1, UINT32_MAX);
     const uint64_t asked_ms = cell->now_ms;
-    pass(cell, SERVICE_WAIT_MS_MAX - 1);
+    pass(cell, WIRE_READ_WAIT_MS_MAX - 1);
     assert_null(answer_to(cell, 1));
     pass(cell, 2);
     assert_int_equal(outcome_of(cell, 1), SERVICE_TOO_OLD);
-    assert_int_equal(answer_to(cell, 1)->at_ms, asked_ms + SERVICE_WAIT_MS_MAX);
+    assert_int_equal(answer_to(cell, 1)->at_ms, asked_ms + WIRE_READ_WAIT_MS_MAX);
     cell_free(cell);
 }
 
@@ -316,16 +316,16 @@ static void a_replica_alone_answers_stale_reads(void **state)
     pass(cell, 500);
     cell->replica[f].cut = true;
     pass(cell, 2000);
-    read_at(cell, f, 2, SERVICE_STALE);
+    read_at(cell, f, 2, WIRE_STALE);
     read_fresh(cell, f, 3, 2000);
     read_fresh(cell, f, 4, 3000);
     settle(cell);
-    assert_level(cell, 2, SERVICE_STALE, "a");
+    assert_level(cell, 2, WIRE_STALE, "a");
     assert_true(reply_to(cell, 2)->has_age);
     assert_in_range(reply_to(cell, 2)->age_ms, 2000, 2000 + 300);
     assert_int_equal(outcome_of(cell, 3), SERVICE_TOO_OLD);
     assert_true(reply_to(cell, 3)->has_age);
-    assert_level(cell, 4, SERVICE_STALE, "a");
+    assert_level(cell, 4, WIRE_STALE, "a");
     assert_int_equal(status_of(cell, f).report.age_ms, reply_to(cell, 2)->age_ms);
     cell_free(cell);
 }
@@ -343,13 +343,13 @@ static void an_unknown_age_is_too_old(void **state)
     replica_start(cell, f);
     cell->replica[f].cut = true;
     assert_false(status_of(cell, f).report.has_age);
-    read_at(cell, f, 2, SERVICE_STALE);
+    read_at(cell, f, 2, WIRE_STALE);
     read_fresh(cell, f, 3, UINT32_MAX);
-    struct service_request request = read_of(4, SERVICE_SEQUENTIAL);
+    struct service_request request = read_of(4, WIRE_SEQUENTIAL);
     request.max_age_ms = UINT32_MAX;
     submit(cell, f, &request);
     settle(cell);
-    assert_level(cell, 2, SERVICE_STALE, "a");
+    assert_level(cell, 2, WIRE_STALE, "a");
     assert_false(reply_to(cell, 2)->has_age);
     assert_int_equal(outcome_of(cell, 3), SERVICE_TOO_OLD);
     assert_int_equal(outcome_of(cell, 4), SERVICE_TOO_OLD);
@@ -374,7 +374,7 @@ static void no_age_is_counted_over_a_pause(void **state)
     pass(cell, 500);
     read_fresh(cell, f, 4, 1000);
     settle(cell);
-    assert_level(cell, 4, SERVICE_STALE, "a");
+    assert_level(cell, 4, WIRE_STALE, "a");
     cell_free(cell);
 }
 
@@ -388,16 +388,16 @@ static void refusals_report_their_level(void **state)
     const uint32_t f = another(m);
     put(cell, m, 1, "a");
     pass(cell, 500);
-    struct service_request request = read_of(2, SERVICE_STALE);
+    struct service_request request = read_of(2, WIRE_STALE);
     request.name = bytes_of("/ls/test/none", 13);
     submit(cell, f, &request);
     request.tag = 3;
     request.name = bytes_of("/ls/test/../x", 13);
     submit(cell, f, &request);
-    request = read_of(4, SERVICE_SEQUENTIAL);
+    request = read_of(4, WIRE_SEQUENTIAL);
     request.if_instance = 4711;
     submit(cell, f, &request);
-    request = read_of(5, SERVICE_STALE);
+    request = read_of(5, WIRE_STALE);
     request.op = OP_NODE_LIST;
     request.name = bytes_of("/ls/test", 8);
     submit(cell, f, &request);
@@ -407,12 +407,12 @@ static void refusals_report_their_level(void **state)
     submit(cell, f, &request);
     settle(cell);
     assert_refused(cell, 2, LEASE_NO_NODE);
-    assert_int_equal(reply_to(cell, 2)->level, SERVICE_STALE);
+    assert_int_equal(reply_to(cell, 2)->level, WIRE_STALE);
     assert_true(reply_to(cell, 2)->has_age && reply_to(cell, 2)->revision > 0);
     assert_int_equal(outcome_of(cell, 3), SERVICE_BAD_NAME);
     assert_refused(cell, 4, LEASE_STALE_INSTANCE);
-    assert_int_equal(reply_to(cell, 4)->level, SERVICE_SEQUENTIAL);
-    assert_level(cell, 5, SERVICE_STALE, "f");
+    assert_int_equal(reply_to(cell, 4)->level, WIRE_SEQUENTIAL);
+    assert_level(cell, 5, WIRE_STALE, "f");
     assert_int_equal(outcome_of(cell, 6), SERVICE_BAD_NAME);
     cell_free(cell);
 }
@@ -425,9 +425,9 @@ static void a_forming_replica_answers_nothing(void **state)
     replica_start(cell, 0);
     replica_start(cell, 1);
     pass(cell, 500);
-    read_at(cell, 0, 1, SERVICE_STALE);
-    read_at(cell, 0, 2, SERVICE_SEQUENTIAL);
-    read_at(cell, 0, 3, SERVICE_LEASE);
+    read_at(cell, 0, 1, WIRE_STALE);
+    read_at(cell, 0, 2, WIRE_SEQUENTIAL);
+    read_at(cell, 0, 3, WIRE_LEASE);
     settle(cell);
     for (uint64_t tag = 1; tag <= 3; tag++) {
         assert_int_equal(outcome_of(cell, tag), SERVICE_NOT_MASTER);
@@ -447,7 +447,7 @@ static void a_clean_shutdown_refuses_reads(void **state)
     settle(cell);
     service_hand_over(cell->replica[m].s, cell->now_ms);
     cell->replica[m].more = true;
-    read_at(cell, m, 3, SERVICE_STALE);
+    read_at(cell, m, 3, WIRE_STALE);
     pass(cell, 1500);
     assert_int_equal(outcome_of(cell, 2), SERVICE_NOT_MASTER);
     assert_int_equal(outcome_of(cell, 3), SERVICE_NOT_MASTER);
@@ -463,7 +463,7 @@ static void waiting_reads_have_a_limit(void **state)
     replica_start(cell, 0);
     await_master(cell);
     put(cell, 0, 1, "a");
-    struct service_request request = read_of(10, SERVICE_SEQUENTIAL);
+    struct service_request request = read_of(10, WIRE_SEQUENTIAL);
     request.min_revision = LEASE_ANY;
     request.wait_ms = 1000;
     for (uint64_t tag = 10; tag < 14; tag++) {
@@ -476,9 +476,9 @@ static void waiting_reads_have_a_limit(void **state)
     service_disconnected(cell->replica[0].s, 12);
     service_disconnected(cell->replica[0].s, 10);
     turn(cell, 0);
-    read_at(cell, 0, 20, SERVICE_STALE);
-    read_at(cell, 0, 21, SERVICE_SEQUENTIAL);
-    read_at(cell, 0, 22, SERVICE_SEQUENTIAL);
+    read_at(cell, 0, 20, WIRE_STALE);
+    read_at(cell, 0, 21, WIRE_SEQUENTIAL);
+    read_at(cell, 0, 22, WIRE_SEQUENTIAL);
     settle(cell);
     assert_int_equal(outcome_of(cell, 20), SERVICE_DONE);
     assert_int_equal(outcome_of(cell, 21), SERVICE_DONE);
@@ -498,7 +498,7 @@ static void many_answers_take_several_turns(void **state)
     struct cell *cell = cell_start(1);
     await_master(cell);
     for (uint64_t tag = 1; tag <= READS; tag++) {
-        struct service_request request = read_of(tag, SERVICE_STALE);
+        struct service_request request = read_of(tag, WIRE_STALE);
         request.op = OP_NODE_LIST;
         request.name = bytes_of("/ls/test", 8);
         submit(cell, 0, &request);
@@ -577,7 +577,7 @@ static void look_at_ages(void *context, uint32_t index, const struct service_out
         const struct service_reply *reply = &output->replies[i];
         if (reply->op == OP_NODE_PUT && reply->outcome == SERVICE_DONE) {
             acknowledged(t, reply->revision);
-        } else if (reply->level == SERVICE_STALE) {
+        } else if (reply->level == WIRE_STALE) {
             check_age(t, reply);
         }
     }
@@ -675,7 +675,7 @@ static void ask_all(struct trouble *t)
         if (t->cell->now_ms % 10 == 0 && status_of(t->cell, i).paxos.serving) {
             ask(t->cell, i, OP_NODE_PUT, 9, ++t->tag, NAME, "x");
         }
-        read_at(t->cell, i, ++t->tag, SERVICE_STALE);
+        read_at(t->cell, i, ++t->tag, WIRE_STALE);
     }
 }
 

@@ -10,7 +10,7 @@ static enum service_orphan_cause cause_at(const struct cell *cell, uint32_t inde
 }
 
 static enum service_outcome read_at(struct cell *cell, uint32_t index, uint64_t tag,
-                                    enum service_level level)
+                                    enum wire_level level)
 {
     struct service_request request = request_of(OP_NODE_STAT, tag, 0);
     request.name = bytes_of("/ls/test", 8);
@@ -31,18 +31,18 @@ static void a_refusal_counts_after_20_seconds_without_a_master(void **state)
     service_peer_refuses(cell->replica[f].s, master);
     pass(cell, SERVICE_ORPHAN_MS - 1000);
     assert_int_equal(cause_at(cell, f), SERVICE_ORPHAN_NONE);
-    assert_int_equal(read_at(cell, f, 1, SERVICE_SEQUENTIAL), SERVICE_DONE);
+    assert_int_equal(read_at(cell, f, 1, WIRE_SEQUENTIAL), SERVICE_DONE);
 
     pass(cell, 1000);
     assert_int_equal(cause_at(cell, f), SERVICE_ORPHAN_REFUSED);
     assert_int_equal(status_of(cell, f).report.orphaned_by, master);
-    assert_int_equal(read_at(cell, f, 2, SERVICE_SEQUENTIAL), SERVICE_TOO_OLD);
-    assert_int_equal(read_at(cell, f, 3, SERVICE_STALE), SERVICE_DONE);
+    assert_int_equal(read_at(cell, f, 2, WIRE_SEQUENTIAL), SERVICE_TOO_OLD);
+    assert_int_equal(read_at(cell, f, 3, WIRE_STALE), SERVICE_DONE);
 
     cell->replica[f].cut = false;
     pass(cell, 500);
     assert_int_equal(status_of(cell, f).report.orphaned.size, 0);
-    assert_int_equal(read_at(cell, f, 4, SERVICE_SEQUENTIAL), SERVICE_DONE);
+    assert_int_equal(read_at(cell, f, 4, WIRE_SEQUENTIAL), SERVICE_DONE);
     cell_free(cell);
 }
 
@@ -60,7 +60,7 @@ static void a_replica_that_is_cut_off_needs_new_evidence(void **state)
     pass(cell, SERVICE_ORPHAN_MS + 5000);
     assert_int_equal(cause_at(cell, m), SERVICE_ORPHAN_NONE);
     assert_int_equal(cause_at(cell, f), SERVICE_ORPHAN_NONE);
-    assert_int_equal(read_at(cell, f, 1, SERVICE_SEQUENTIAL), SERVICE_DONE);
+    assert_int_equal(read_at(cell, f, 1, WIRE_SEQUENTIAL), SERVICE_DONE);
 
     const struct paxos_message heartbeat = {.type = PAXOS_MSG_HEARTBEAT,
                                             .from = master,

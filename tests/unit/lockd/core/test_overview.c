@@ -12,10 +12,10 @@ static const struct wire_overview *overview_of(struct cell *cell, uint32_t index
     return service_overview(viewer, /* wall_ms= */ 5000, limit);
 }
 
-static void assert_text(struct wire_text text, const char *expected)
+static void assert_text(struct bytes text, const char *expected)
 {
     assert_int_equal(text.size, strlen(expected));
-    assert_memory_equal(text.data, expected, text.size);
+    assert_memory_equal(text.chars, expected, text.size);
 }
 
 /* Three sessions.  The first two hold locks, and the last one waits for both. */

@@ -185,7 +185,7 @@ static void a_master_behind_renews_sessions_and_delays_reads(void **state)
     ask(cell, m, OP_NODE_GET, 2, 1002, "/ls/test/1", "");
     struct service_request leased = request_of(OP_NODE_GET, 1003, /* session= */ 0);
     leased.name = bytes_of("/ls/test/1", 10);
-    leased.level = SERVICE_LEASE;
+    leased.level = WIRE_LEASE;
     submit(cell, m, &leased);
     pass(cell, 2 * (uint64_t)cell->heartbeat_ms);
     assert_int_equal(outcome_of(cell, 1001), SERVICE_DONE);

@@ -6,9 +6,9 @@
 
 enum { GREEDY = 20, EACH = 50, READS = GREEDY * EACH, MODEST = GREEDY + 1, FIRST_TAG = 100 };
 
-static const enum service_level levels[] = {SERVICE_LINEARIZABLE, SERVICE_LEASE, SERVICE_STALE};
+static const enum wire_level levels[] = {WIRE_LINEARIZABLE, WIRE_LEASE, WIRE_STALE};
 
-static void submit_get(struct cell *cell, uint64_t client, uint64_t tag, enum service_level level,
+static void submit_get(struct cell *cell, uint64_t client, uint64_t tag, enum wire_level level,
                        const char *name)
 {
     struct service_request read = request_of(OP_NODE_GET, tag, /* session= */ 0);
@@ -18,13 +18,13 @@ static void submit_get(struct cell *cell, uint64_t client, uint64_t tag, enum se
     submit(cell, 0, &read);
 }
 
-static void submit_read(struct cell *cell, uint64_t client, uint64_t tag, enum service_level level)
+static void submit_read(struct cell *cell, uint64_t client, uint64_t tag, enum wire_level level)
 {
     submit_get(cell, client, tag, level, "/ls/test/f");
 }
 
 /* The greedy clients ask for the largest file, one client after the other. */
-static struct cell *start_flood(enum service_level level)
+static struct cell *start_flood(enum wire_level level)
 {
     static const uint8_t content[LEASE_CONTENT_MAX];
     struct cell *cell = cell_new(3);
@@ -103,12 +103,12 @@ static void many_small_reads_wait_no_longer_than_one(void **state)
 static void new_clients_do_not_starve_the_lanes(void **state)
 {
     (void)state;
-    struct cell *cell = start_flood(SERVICE_STALE);
+    struct cell *cell = start_flood(WIRE_STALE);
     const uint64_t first_of_last = FIRST_TAG + READS - EACH;
     for (uint64_t client = 1000; answer_to(cell, first_of_last) == NULL; turn(cell, 0)) {
         assert_true(client < 1100);
         for (int i = 0; i < 16; i++, client++) { /* As many as a turn answers. */
-            submit_read(cell, client, FIRST_TAG + READS + client, SERVICE_STALE);
+            submit_read(cell, client, FIRST_TAG + READS + client, WIRE_STALE);
         }
     }
     cell_free(cell);
@@ -117,7 +117,7 @@ static void new_clients_do_not_starve_the_lanes(void **state)
 static void a_closed_connection_loses_its_lane(void **state)
 {
     (void)state;
-    struct cell *cell = start_flood(SERVICE_LINEARIZABLE);
+    struct cell *cell = start_flood(WIRE_LINEARIZABLE);
     answer_some(cell);
     service_disconnected(cell->replica[0].s, GREEDY);
     settle(cell);
@@ -137,7 +137,7 @@ static void a_deposed_master_refuses_the_strong_reads_in_lanes(void **state)
         settle(cell);
         assert_int_equal(cell->answers_count, READS);
         assert_int_equal(outcome_of(cell, FIRST_TAG + READS - 1),
-                         levels[i] == SERVICE_STALE ? SERVICE_DONE : SERVICE_NOT_MASTER);
+                         levels[i] == WIRE_STALE ? SERVICE_DONE : SERVICE_NOT_MASTER);
         cell_free(cell);
     }
 }

@@ -35,7 +35,7 @@ static void see(void *context, uint32_t index, const struct service_output *outp
              s++) {
             at += sprintf(at, "%s%u", at == page.text ? "" : " ", (unsigned)s->session);
             for (uint32_t k = 0; k < s->locks_count; k++) {
-                at += sprintf(at, "%c%c%s", k == 0 ? ':' : ',', s->locks[k].name.data[PREFIX],
+                at += sprintf(at, "%c%c%s", k == 0 ? ':' : ',', s->locks[k].name.chars[PREFIX],
                               s->locks[k].held ? "" : "?");
                 page.paths_bytes += s->locks[k].name.size - PREFIX;
             }

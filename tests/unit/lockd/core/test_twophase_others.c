@@ -17,7 +17,7 @@ static struct relay commit_at_coordinator(struct scene *s)
 }
 
 static uint64_t read_west(struct scene *s, enum operation op, const char *name,
-                          enum service_level level)
+                          enum wire_level level)
 {
     struct service_request request = about(op, name);
     request.level = level;
@@ -33,18 +33,18 @@ static void strong_reads_wait_for_the_decision(void **state)
     static const struct {
         const char *name;
         enum operation op;
-        enum service_level level;
+        enum wire_level level;
         bool waits;
     } rows[] = {
-        {WEST_FILE, OP_NODE_GET, SERVICE_LINEARIZABLE, true},
-        {WEST_FILE, OP_NODE_GET, SERVICE_LEASE, true},
-        {WEST_FILE, OP_NODE_GET, SERVICE_SEQUENTIAL, false},
-        {WEST_FILE, OP_NODE_GET, SERVICE_STALE, false},
-        {WEST_FILE, OP_NODE_STAT, SERVICE_LINEARIZABLE, true},
-        {WEST_FILE, OP_NODE_GET_ACL, SERVICE_LINEARIZABLE, true},
-        {"/ls/g/w", OP_NODE_LIST, SERVICE_LINEARIZABLE, true},
-        {"/ls/g", OP_NODE_LIST, SERVICE_LINEARIZABLE, true},
-        {"/ls/g/w/other", OP_NODE_GET, SERVICE_LINEARIZABLE, false},
+        {WEST_FILE, OP_NODE_GET, WIRE_LINEARIZABLE, true},
+        {WEST_FILE, OP_NODE_GET, WIRE_LEASE, true},
+        {WEST_FILE, OP_NODE_GET, WIRE_SEQUENTIAL, false},
+        {WEST_FILE, OP_NODE_GET, WIRE_STALE, false},
+        {WEST_FILE, OP_NODE_STAT, WIRE_LINEARIZABLE, true},
+        {WEST_FILE, OP_NODE_GET_ACL, WIRE_LINEARIZABLE, true},
+        {"/ls/g/w", OP_NODE_LIST, WIRE_LINEARIZABLE, true},
+        {"/ls/g", OP_NODE_LIST, WIRE_LINEARIZABLE, true},
+        {"/ls/g/w/other", OP_NODE_GET, WIRE_LINEARIZABLE, false},
     };
     enum { ROWS = sizeof rows / sizeof *rows };
     struct scene *s = scene_start(3);
@@ -72,12 +72,12 @@ static void a_commit_waits_for_company_unless_a_read_needs_it(void **state)
         struct scene *s = scene_start(3);
         const struct relay commit = commit_at_coordinator(s);
         uint64_t tag =
-            read_first ? read_west(s, OP_NODE_GET, WEST_FILE, SERVICE_LINEARIZABLE) : 0;
+            read_first ? read_west(s, OP_NODE_GET, WEST_FILE, WIRE_LINEARIZABLE) : 0;
         relay_to(s->west, await_master(s->west), LEASE_ROOT, &commit);
         settle(s->west);
         if (!read_first) {
             assert_file(s->west, "w/f", "old");
-            tag = read_west(s, OP_NODE_GET, WEST_FILE, SERVICE_LINEARIZABLE);
+            tag = read_west(s, OP_NODE_GET, WEST_FILE, WIRE_LINEARIZABLE);
         }
         assert_string_equal(answer_to(s->west, tag)->content, "new");
         scene_free(s);
@@ -89,12 +89,12 @@ static void a_read_does_not_wait_for_ever(void **state)
     (void)state;
     struct scene *s = scene_start(3);
     commit_at_coordinator(s);
-    const uint64_t late = read_west(s, OP_NODE_GET, WEST_FILE, SERVICE_LINEARIZABLE);
+    const uint64_t late = read_west(s, OP_NODE_GET, WEST_FILE, WIRE_LINEARIZABLE);
     pass(s->west, READ_TIMEOUT_MS);
     assert_paused(s->west, late, LEASE_PAUSE_UNDECIDED);
 
     /* The reservation is overdue, so further reads don't wait at all. */
-    assert_paused(s->west, read_west(s, OP_NODE_GET, WEST_FILE, SERVICE_LINEARIZABLE),
+    assert_paused(s->west, read_west(s, OP_NODE_GET, WEST_FILE, WIRE_LINEARIZABLE),
                   LEASE_PAUSE_UNDECIDED);
     scene_free(s);
 }
@@ -105,14 +105,14 @@ static void a_waiting_read_ends_with_its_client_or_the_mastership(void **state)
     struct scene *s = scene_start(3);
     commit_at_coordinator(s);
     const uint32_t master = await_master(s->west);
-    const uint64_t gone = read_west(s, OP_NODE_GET, WEST_FILE, SERVICE_LINEARIZABLE);
+    const uint64_t gone = read_west(s, OP_NODE_GET, WEST_FILE, WIRE_LINEARIZABLE);
     service_disconnected(s->west->replica[master].s, /* client= */ 1);
     pass(s->west, READ_TIMEOUT_MS);
     assert_true(is_open(s->west, gone));
 
     run_both(s, SEVERAL_TICKS_MS);
     commit_at_coordinator(s);
-    const uint64_t deposed = read_west(s, OP_NODE_GET, WEST_FILE, SERVICE_LINEARIZABLE);
+    const uint64_t deposed = read_west(s, OP_NODE_GET, WEST_FILE, WIRE_LINEARIZABLE);
     s->west->replica[master].cut = true;
     pass(s->west, READ_TIMEOUT_MS);
     assert_int_equal(outcome_of(s->west, deposed), SERVICE_NOT_MASTER);
@@ -125,9 +125,9 @@ static void waiting_reads_are_limited(void **state)
     struct scene *s = scene_start(1);
     commit_at_coordinator(s);
     for (uint32_t i = 0; i < s->west->reads_max; i++) {
-        assert_true(is_open(s->west, read_west(s, OP_NODE_GET, WEST_FILE, SERVICE_LEASE)));
+        assert_true(is_open(s->west, read_west(s, OP_NODE_GET, WEST_FILE, WIRE_LEASE)));
     }
-    assert_paused(s->west, read_west(s, OP_NODE_GET, WEST_FILE, SERVICE_LEASE),
+    assert_paused(s->west, read_west(s, OP_NODE_GET, WEST_FILE, WIRE_LEASE),
                   LEASE_PAUSE_UNDECIDED);
     scene_free(s);
 }

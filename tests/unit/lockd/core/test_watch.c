@@ -10,35 +10,35 @@
  * over and released, then d/g and d/g/h are created, then d/f is deleted. */
 static const struct {
     const char *name;
-    enum service_scope scope;
+    enum wire_scope scope;
     uint32_t watched;
     const char *received; /* The revisions that the watch reports. */
 } scope_cases[] = {
-    {W("d/f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL, "1234458"},
-    {W("d/f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_CONTENT, "1"},
-    {W("d/f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_LOCK, "2445"},
-    {W("d/f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_CONFLICT, "3"},
-    {W("d/f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_DELETE, "8"},
-    {W("d/f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_CHILD, ""},
-    {W("d/f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ACL, ""},
-    {W("d/f"), SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ALL, "1234458"},
-    {W("d/f"), SERVICE_SCOPE_CHILDREN, SERVICE_WATCH_ALL, ""},
-    {W("d"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL, "68"},
-    {W("d"), SERVICE_SCOPE_NODE, SERVICE_WATCH_CONTENT, ""},
-    {W("d"), SERVICE_SCOPE_CHILDREN, SERVICE_WATCH_ALL, "12344568"},
-    {W("d"), SERVICE_SCOPE_CHILDREN, SERVICE_WATCH_CHILD, "68"},
-    {W("d"), SERVICE_SCOPE_CHILDREN, SERVICE_WATCH_DELETE, "8"},
-    {W("d"), SERVICE_SCOPE_CHILDREN, SERVICE_WATCH_CONTENT, "1"},
-    {W("d"), SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ALL, "123445678"},
-    {W("d"), SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_CHILD, "678"},
-    {W("d"), SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_CONTENT, "17"},
-    {W("d/g"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL, "7"},
-    {W("d/g/h"), SERVICE_SCOPE_NODE, SERVICE_WATCH_CONTENT, "7"},
-    {"/ls/local", SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ALL, "123445678"},
-    {"/ls/local", SERVICE_SCOPE_CHILDREN, SERVICE_WATCH_ALL, ""},
-    {"/ls/local", SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL, ""},
-    {W("dd"), SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ALL, ""},
-    {W("none/at/all"), SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ALL, ""},
+    {W("d/f"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL, "1234458"},
+    {W("d/f"), WIRE_SCOPE_NODE, WIRE_WATCH_CONTENT, "1"},
+    {W("d/f"), WIRE_SCOPE_NODE, WIRE_WATCH_LOCK, "2445"},
+    {W("d/f"), WIRE_SCOPE_NODE, WIRE_WATCH_CONFLICT, "3"},
+    {W("d/f"), WIRE_SCOPE_NODE, WIRE_WATCH_DELETE, "8"},
+    {W("d/f"), WIRE_SCOPE_NODE, WIRE_WATCH_CHILD, ""},
+    {W("d/f"), WIRE_SCOPE_NODE, WIRE_WATCH_ACL, ""},
+    {W("d/f"), WIRE_SCOPE_SUBTREE, WIRE_WATCHED_ALL, "1234458"},
+    {W("d/f"), WIRE_SCOPE_CHILDREN, WIRE_WATCHED_ALL, ""},
+    {W("d"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL, "68"},
+    {W("d"), WIRE_SCOPE_NODE, WIRE_WATCH_CONTENT, ""},
+    {W("d"), WIRE_SCOPE_CHILDREN, WIRE_WATCHED_ALL, "12344568"},
+    {W("d"), WIRE_SCOPE_CHILDREN, WIRE_WATCH_CHILD, "68"},
+    {W("d"), WIRE_SCOPE_CHILDREN, WIRE_WATCH_DELETE, "8"},
+    {W("d"), WIRE_SCOPE_CHILDREN, WIRE_WATCH_CONTENT, "1"},
+    {W("d"), WIRE_SCOPE_SUBTREE, WIRE_WATCHED_ALL, "123445678"},
+    {W("d"), WIRE_SCOPE_SUBTREE, WIRE_WATCH_CHILD, "678"},
+    {W("d"), WIRE_SCOPE_SUBTREE, WIRE_WATCH_CONTENT, "17"},
+    {W("d/g"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL, "7"},
+    {W("d/g/h"), WIRE_SCOPE_NODE, WIRE_WATCH_CONTENT, "7"},
+    {"/ls/local", WIRE_SCOPE_SUBTREE, WIRE_WATCHED_ALL, "123445678"},
+    {"/ls/local", WIRE_SCOPE_CHILDREN, WIRE_WATCHED_ALL, ""},
+    {"/ls/local", WIRE_SCOPE_NODE, WIRE_WATCHED_ALL, ""},
+    {W("dd"), WIRE_SCOPE_SUBTREE, WIRE_WATCHED_ALL, ""},
+    {W("none/at/all"), WIRE_SCOPE_SUBTREE, WIRE_WATCHED_ALL, ""},
 };
 
 enum { SCOPE_CASES = sizeof scope_cases / sizeof *scope_cases };
@@ -87,7 +87,7 @@ static void scopes(void **state)
     put(w, m, 4, W("d/f"), "1");
     w->base = revision_of(w, m);
     for (uint32_t i = 0; i < SCOPE_CASES; i++) {
-        const struct service_watch watch =
+        const struct wire_watch watch =
             watch_of(i, scope_cases[i].name, scope_cases[i].scope, scope_cases[i].watched);
         set_one(w, m, 1 + i % 3, 100 + i, &watch);
     }
@@ -114,7 +114,7 @@ static void reported_once_and_shared(void **state)
     uint32_t m;
     struct watching *w = start(&m);
     w->base = revision_of(w, m);
-    struct service_watch watch = watch_of(1, W("f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL);
+    struct wire_watch watch = watch_of(1, W("f"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL);
     watch.content = true;
     watch.old = true;
     set_one(w, m, 1, 1, &watch);
@@ -134,7 +134,7 @@ static void reported_once_and_shared(void **state)
     watch.old = false;
     set_one(w, m, 1, 5, &watch);
     watch.watch = 1;
-    watch.scope = SERVICE_SCOPE_CHILDREN;
+    watch.scope = WIRE_SCOPE_CHILDREN;
     set_one(w, m, 2, 6, &watch);
     put(w, m, 7, W("f"), "c");
     expect(w, "2+3 written f, 1+3 written f =c <b");
@@ -148,9 +148,9 @@ static void removed(void **state)
     uint32_t m;
     struct watching *w = start(&m);
     w->base = revision_of(w, m);
-    const struct service_watch watches[] = {
-        watch_of(1, W("f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL),
-        watch_of(2, W("f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL),
+    const struct wire_watch watches[] = {
+        watch_of(1, W("f"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL),
+        watch_of(2, W("f"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL),
     };
     submit_watches(w, m, 1, 1, watches, 2);
     remove_watch(w, m, 1, 2, 2); /* The watch is not set yet. */
@@ -174,7 +174,7 @@ static void resumed(void **state)
     uint32_t m;
     struct watching *w = start(&m);
     w->base = revision_of(w, m);
-    struct service_watch watch = watch_of(1, W("f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL);
+    struct wire_watch watch = watch_of(1, W("f"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL);
     set_one(w, m, 1, 1, &watch);
     put(w, m, 2, W("f"), "a");
     put(w, m, 3, W("g"), "a");
@@ -183,7 +183,7 @@ static void resumed(void **state)
     settle(w->cell);
     expect(w, "1+1 created f, 1+3 written f");
 
-    watch = watch_of(2, "/ls/test", SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ALL);
+    watch = watch_of(2, "/ls/test", WIRE_SCOPE_SUBTREE, WIRE_WATCHED_ALL);
     watch.from = w->base + 1;
     watch.content = true;
     set_one(w, m, 1, 6, &watch);
@@ -203,7 +203,7 @@ static void pinned(void **state)
     ask(w->cell, m, OP_NODE_CREATE, 9, 1, W("d"), NULL);
     settle(w->cell);
     w->base = revision_of(w, m);
-    struct service_watch watch = watch_of(1, W("d"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL);
+    struct wire_watch watch = watch_of(1, W("d"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL);
     watch.if_instance = reply_to(w->cell, 1)->stat.instance;
     set_one(w, m, 1, 2, &watch);
     put(w, m, 3, W("d/f"), "a");
@@ -244,7 +244,7 @@ static void gaps(void **state)
     const uint64_t floor = lease_history_floor(service_state(cell->replica[m].s));
     assert_true(floor > from);
     w->base = floor;
-    struct service_watch watch = watch_of(1, W("none"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL);
+    struct wire_watch watch = watch_of(1, W("none"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL);
     watch.from = from;
     set_one(w, m, 1, 1, &watch);
     expect(w, "1+0 gap");
@@ -291,8 +291,8 @@ static void slow_and_coalesced(void **state)
     open_session(w->cell, m, 1, 11);
     put(w, m, 2, W("f"), "0");
     w->base = revision_of(w, m);
-    struct service_watch watch =
-        watch_of(1, "/ls/test", SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ALL);
+    struct wire_watch watch =
+        watch_of(1, "/ls/test", WIRE_SCOPE_SUBTREE, WIRE_WATCHED_ALL);
     watch.content = true;
     watch.old = true;
     set_one(w, m, 3, 3, &watch);
@@ -333,8 +333,8 @@ static void events_before_a_reply(void **state)
     struct watching *w = start(&m);
     struct service *s = w->cell->replica[m].s;
     w->base = revision_of(w, m);
-    const struct service_watch watch =
-        watch_of(1, "/ls/test", SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ALL);
+    const struct wire_watch watch =
+        watch_of(1, "/ls/test", WIRE_SCOPE_SUBTREE, WIRE_WATCHED_ALL);
     set_one(w, m, 1, 1, &watch);
     service_slow(s, 1, true);
     put(w, m, 2, W("f"), "1");
@@ -381,8 +381,8 @@ static void progress(void **state)
     struct watching *w = start(&m);
     put(w, m, 9, W("g"), "");
     w->base = revision_of(w, m);
-    const struct service_watch watch =
-        watch_of(1, W("f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL);
+    const struct wire_watch watch =
+        watch_of(1, W("f"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL);
     set_one(w, m, 1, 1, &watch);
     set_one(w, m, 2, 2, &watch);
     pass(w->cell, SERVICE_PROGRESS_MS - 100);
@@ -424,9 +424,9 @@ static void mastership_lost(void **state)
     struct watching *w = watching_new(cell);
     pass(cell, 300);
     w->base = revision_of(w, m);
-    const struct service_watch watches[] = {
-        watch_of(1, W("f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL),
-        watch_of(2, W("g"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL),
+    const struct wire_watch watches[] = {
+        watch_of(1, W("f"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL),
+        watch_of(2, W("g"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL),
     };
     submit_watches(w, m, 1, 1, watches, 2);
     submit_watches(w, m, 2, 2, watches, 1);
@@ -450,7 +450,7 @@ static void mastership_lost(void **state)
     const uint32_t n = await_master(cell);
     assert_int_not_equal(n, m);
     put(w, n, 5, W("f"), "");
-    struct service_watch again = watches[0];
+    struct wire_watch again = watches[0];
     again.from = w->base;
     set_one(w, n, 1, 6, &again);
     expect(w, "1+1 created f");
@@ -463,8 +463,8 @@ static void forgotten(void **state)
     uint32_t m;
     struct watching *w = start(&m);
     w->base = revision_of(w, m);
-    const struct service_watch watch =
-        watch_of(1, W("f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL);
+    const struct wire_watch watch =
+        watch_of(1, W("f"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL);
     set_one(w, m, 1, 1, &watch);
     set_one(w, m, 2, 2, &watch);
     submit_watches(w, m, 3, 3, &watch, 1);
@@ -485,11 +485,11 @@ static void refused(void **state)
     replica_start(cell, 0);
     const uint32_t m = await_master(cell);
     struct watching *w = watching_new(cell);
-    struct service_watch watches[SERVICE_WATCHES_PAGE + 1];
-    for (uint32_t i = 0; i <= SERVICE_WATCHES_PAGE; i++) {
-        watches[i] = watch_of(i, W("f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL);
+    struct wire_watch watches[WIRE_WATCHES_MAX + 1];
+    for (uint32_t i = 0; i <= WIRE_WATCHES_MAX; i++) {
+        watches[i] = watch_of(i, W("f"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL);
     }
-    submit_watches(w, m, 1, 1, watches, SERVICE_WATCHES_PAGE + 1);
+    submit_watches(w, m, 1, 1, watches, WIRE_WATCHES_MAX + 1);
     submit_watches(w, m, 1, 2, watches, 2);
     submit_watches(w, m, 1, 3, watches + 2, 2);
     watches[5].name = bytes_of("/ls/other/f", 11);

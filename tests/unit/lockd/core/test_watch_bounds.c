@@ -12,8 +12,8 @@ static void beyond_credit(void **state)
     struct watching *w = start(&m);
     w->base = revision_of(w, m);
     put_many(w, m, 3000, 1500);
-    struct service_watch watch =
-        watch_of(1, "/ls/test", SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ALL);
+    struct wire_watch watch =
+        watch_of(1, "/ls/test", WIRE_SCOPE_SUBTREE, WIRE_WATCHED_ALL);
     watch.from = w->base;
     for (uint32_t client = 1; client <= 3; client++) {
         set_one(w, m, client, client, &watch);
@@ -45,10 +45,10 @@ static void from_long_ago(void **state)
     put(w, m, 1, W("first"), "");
     put_many(w, m, LONG, 10);
     put(w, m, 2, W("last"), "");
-    struct service_watch watch = watch_of(1, W("last"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL);
+    struct wire_watch watch = watch_of(1, W("last"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL);
     set_one(w, m, 1, 3, &watch);
-    struct service_watch watches[] = {
-        watch_of(1, W("first"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL), watch};
+    struct wire_watch watches[] = {
+        watch_of(1, W("first"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL), watch};
     watches[0].from = w->base;
     watches[1].watch = 2;
     watches[1].from = w->base;
@@ -94,8 +94,8 @@ static void one_revision(void **state)
     }
     w->base = revision_of(w, m);
     put_many(w, m, BEFORE, 10);
-    const struct service_watch live =
-        watch_of(1, "/ls/test", SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_LOCK);
+    const struct wire_watch live =
+        watch_of(1, "/ls/test", WIRE_SCOPE_SUBTREE, WIRE_WATCH_LOCK);
     set_one(w, m, 1, 5000, &live);
     struct service_request request = request_of(OP_SESSION_CLOSE, 5001, 11);
     request.client = 9;
@@ -104,7 +104,7 @@ static void one_revision(void **state)
     assert_int_equal(w->count, LOCKS);
     assert_int_equal(w->received[LOCKS - 1].output, w->received[0].output);
 
-    struct service_watch late = live;
+    struct wire_watch late = live;
     late.from = w->base;
     set_one(w, m, 2, 5002, &late);
     assert_int_equal(w->count, 2 * LOCKS);
@@ -126,9 +126,9 @@ static void many_gaps(void **state)
     replica_start(cell, 0);
     const uint32_t m = await_master(cell);
     struct watching *w = watching_new(cell);
-    struct service_watch watches[500];
+    struct wire_watch watches[500];
     for (uint32_t i = 0; i < MANY; i++) {
-        watches[i % 500] = watch_of(i, W("f"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL);
+        watches[i % 500] = watch_of(i, W("f"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL);
         if (i % 500 == 499) {
             submit_watches(w, m, 1, 1 + i, watches, 500);
         }
@@ -157,18 +157,18 @@ static void many_gaps(void **state)
 static void many(void **state)
 {
     (void)state;
-    enum { MANY = 100000, PAGE = SERVICE_WATCHES_PAGE };
+    enum { MANY = 100000, PAGE = WIRE_WATCHES_MAX };
     uint32_t m;
     struct watching *w = start(&m);
     w->cell->unchecked = true;
     w->base = revision_of(w, m);
     put(w, m, 1, W("77"), "");
-    static struct service_watch watches[PAGE];
+    static struct wire_watch watches[PAGE];
     static char names[PAGE][24];
     const size_t before = w->cell->allocated;
     for (uint32_t i = 0; i < MANY; i++) {
         snprintf(names[i % PAGE], sizeof names[0], "/ls/test/%u", i % 50000);
-        watches[i % PAGE] = watch_of(i, names[i % PAGE], SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL);
+        watches[i % PAGE] = watch_of(i, names[i % PAGE], WIRE_SCOPE_NODE, WIRE_WATCHED_ALL);
         watches[i % PAGE].from = w->base;
         if (i % PAGE == PAGE - 1) {
             submit_watches(w, m, 1, 10 + i / PAGE, watches, PAGE);

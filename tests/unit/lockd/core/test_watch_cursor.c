@@ -14,7 +14,7 @@ static struct watch_cursor cursor_of(const struct received_event *received)
 /* Sets watch 1 on everything.  An empty cursor starts now. */
 static void resume(struct watching *w, uint32_t index, uint64_t tag, struct watch_cursor cursor)
 {
-    struct service_watch watch = watch_of(1, "/ls/test", SERVICE_SCOPE_SUBTREE, SERVICE_WATCH_ALL);
+    struct wire_watch watch = watch_of(1, "/ls/test", WIRE_SCOPE_SUBTREE, WIRE_WATCHED_ALL);
     watch.has_cursor = true;
     watch.cursor = cursor;
     set_one(w, index, 5, tag, &watch);
@@ -111,7 +111,7 @@ static void progress_advances_the_cursor_and_other_watches_get_none(void **state
     uint32_t m;
     struct watching *w = start(&m);
     w->base = revision_of(w, m);
-    const struct service_watch plain = watch_of(2, W("a"), SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL);
+    const struct wire_watch plain = watch_of(2, W("a"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL);
     set_one(w, m, 5, 1, &plain);
     put(w, m, 2, W("a"), "");
     put(w, m, 3, W("b"), "");

@@ -269,15 +269,15 @@ static void fanout_free(struct fanout *f)
     free(f);
 }
 
-static struct service_watch watch_of_files(enum service_scope scope)
+static struct wire_watch watch_of_files(enum wire_scope scope)
 {
-    return watch_of(0, W("d"), scope, SERVICE_WATCH_ALL);
+    return watch_of(0, W("d"), scope, WIRE_WATCHED_ALL);
 }
 
 /* Sets `count` watches like `like`, in pages. */
-static void add(struct fanout *f, uint64_t client, uint32_t count, struct service_watch like)
+static void add(struct fanout *f, uint64_t client, uint32_t count, struct wire_watch like)
 {
-    static struct service_watch page[SERVICE_WATCHES_PAGE];
+    static struct wire_watch page[WIRE_WATCHES_MAX];
     struct expected_client *c = &f->clients[client];
     const size_t prefix = strlen(W(""));
     c->watches = realloc(c->watches, (c->count + count) * sizeof *c->watches);
@@ -286,7 +286,7 @@ static void add(struct fanout *f, uint64_t client, uint32_t count, struct servic
         struct service_request adding = request_of(OP_WATCH_ADD, ++f->tag, 0);
         adding.client = client;
         adding.watches = page;
-        for (; count > 0 && adding.watches_count < SERVICE_WATCHES_PAGE; count--) {
+        for (; count > 0 && adding.watches_count < WIRE_WATCHES_MAX; count--) {
             like.watch = c->count++;
             page[adding.watches_count++] = like;
             c->watches[like.watch] = (struct expected_watch){
@@ -306,7 +306,7 @@ static void add_file(struct fanout *f, uint64_t client, uint32_t count, int file
 {
     char name[32];
     snprintf(name, sizeof name, W("d/%d"), file);
-    struct service_watch watch = watch_of(0, name, SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL);
+    struct wire_watch watch = watch_of(0, name, WIRE_SCOPE_NODE, WIRE_WATCHED_ALL);
     watch.from = from;
     add(f, client, count, watch);
 }
@@ -359,15 +359,15 @@ static void assert_other_is_served(struct fanout *f, uint32_t delay)
 
 static const struct {
     uint32_t clients, watches, files;
-    enum service_scope scope;
+    enum wire_scope scope;
     size_t size; /* Of the content and the old content; 0: not requested. */
 } shapes[] = {
-    {1, 3000, LEASE_TXN_MAX, SERVICE_SCOPE_SUBTREE, 0},
-    {3000, 1, LEASE_TXN_MAX, SERVICE_SCOPE_CHILDREN, 0},
-    {60, 60, LEASE_TXN_MAX, SERVICE_SCOPE_SUBTREE, 0},
-    {1, 60000, 1, SERVICE_SCOPE_NODE, 0},
-    {4000, 15, 1, SERVICE_SCOPE_NODE, 0},
-    {30, 20, 64, SERVICE_SCOPE_CHILDREN, LEASE_EVENT_CONTENT_MAX},
+    {1, 3000, LEASE_TXN_MAX, WIRE_SCOPE_SUBTREE, 0},
+    {3000, 1, LEASE_TXN_MAX, WIRE_SCOPE_CHILDREN, 0},
+    {60, 60, LEASE_TXN_MAX, WIRE_SCOPE_SUBTREE, 0},
+    {1, 60000, 1, WIRE_SCOPE_NODE, 0},
+    {4000, 15, 1, WIRE_SCOPE_NODE, 0},
+    {30, 20, 64, WIRE_SCOPE_CHILDREN, LEASE_EVENT_CONTENT_MAX},
 };
 
 static void every_event_arrives_and_others_go_first(void **state)
@@ -376,9 +376,9 @@ static void every_event_arrives_and_others_go_first(void **state)
     for (size_t i = 0; i < sizeof shapes / sizeof *shapes; i++) {
         struct fanout *f = fanout_start();
         (void)await(f, write_together(f, WRITER, shapes[i].files, shapes[i].size));
-        struct service_watch watch = watch_of_files(shapes[i].scope);
+        struct wire_watch watch = watch_of_files(shapes[i].scope);
         watch.content = watch.old = shapes[i].size > 0;
-        const bool of_file = shapes[i].scope == SERVICE_SCOPE_NODE;
+        const bool of_file = shapes[i].scope == WIRE_SCOPE_NODE;
         watch.name = of_file ? bytes_of(W("d/0"), strlen(W("d/0"))) : watch.name;
         for (uint32_t client = 0; client < shapes[i].clients; client++) {
             add(f, client, shapes[i].watches, watch);
@@ -404,7 +404,7 @@ static void many_small_writes(void **state)
     (void)state;
     struct fanout *f = fanout_start();
     for (uint32_t client = 0; client < 200; client++) {
-        add(f, client, 2, watch_of_files(SERVICE_SCOPE_SUBTREE));
+        add(f, client, 2, watch_of_files(WIRE_SCOPE_SUBTREE));
     }
     add_file(f, OTHER, 1, 9999, LEASE_ANY);
     write_each(f, 1000, 0, 10);
@@ -436,7 +436,7 @@ static void a_large_session_ends(void **state)
         }
     }
     for (uint32_t client = 0; client < 20; client++) {
-        add(f, client, 3, watch_of_files(SERVICE_SCOPE_CHILDREN));
+        add(f, client, 3, watch_of_files(WIRE_SCOPE_CHILDREN));
     }
     add_file(f, OTHER, 1, 9999, LEASE_ANY);
     struct service_request closing = request_of(OP_SESSION_CLOSE, ++f->tag, SESSION);
@@ -453,8 +453,8 @@ static void watches_of_other_kinds_count(void **state)
 {
     (void)state;
     struct fanout *f = fanout_start();
-    struct service_watch watch = watch_of_files(SERVICE_SCOPE_SUBTREE);
-    watch.watched = SERVICE_WATCH_ACL;
+    struct wire_watch watch = watch_of_files(WIRE_SCOPE_SUBTREE);
+    watch.watched = WIRE_WATCH_ACL;
     f->filtered = true;
     add(f, 0, 10000, watch);
     add_file(f, OTHER, 1, 9999, LEASE_ANY);
@@ -502,7 +502,7 @@ static void long_access_lists_count(void **state)
     struct fanout *f = fanout_start();
     guard_files(f, FILES, "nobody");
     f->filtered = true;
-    add(f, 0, 10, watch_of_files(SERVICE_SCOPE_CHILDREN));
+    add(f, 0, 10, watch_of_files(WIRE_SCOPE_CHILDREN));
     (void)await(f, write_together(f, WRITER, FILES, 0));
     const uint32_t turns = f->turns;
     finish(f);
@@ -517,10 +517,10 @@ static void long_access_lists_refuse_no_page(void **state)
     struct fanout *f = fanout_start();
     guard_files(f, FILES, "p");
     char names[FILES][32];
-    struct service_watch watches[FILES];
+    struct wire_watch watches[FILES];
     for (uint32_t i = 0; i < FILES; i++) {
         snprintf(names[i], sizeof names[i], W("d/%u"), i);
-        watches[i] = watch_of(i, names[i], SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL);
+        watches[i] = watch_of(i, names[i], WIRE_SCOPE_NODE, WIRE_WATCHED_ALL);
     }
     struct service_request adding = request_of(OP_WATCH_ADD, ++f->tag, 0);
     adding.watches = watches;
@@ -535,7 +535,7 @@ static void history_is_replayed(void **state)
 {
     (void)state;
     struct fanout *f = fanout_start();
-    struct service_watch watch = watch_of_files(SERVICE_SCOPE_SUBTREE);
+    struct wire_watch watch = watch_of_files(WIRE_SCOPE_SUBTREE);
     watch.from = f->revision;
     (void)await(f, write_together(f, WRITER, LEASE_TXN_MAX, 0));
     add_file(f, OTHER, 1, 9999, LEASE_ANY);
@@ -573,8 +573,8 @@ static void resuming_clients_share_the_search(void **state)
     static char names[CLIENTS][32];
     for (uint32_t client = 0; client < CLIENTS; client++) {
         snprintf(names[client], sizeof names[client], W("d/%u"), client);
-        struct service_watch watch =
-            watch_of(0, names[client], SERVICE_SCOPE_NODE, SERVICE_WATCH_ALL);
+        struct wire_watch watch =
+            watch_of(0, names[client], WIRE_SCOPE_NODE, WIRE_WATCHED_ALL);
         watch.from = from + client;
         f->clients[client].watches = calloc(1, sizeof(struct expected_watch));
         f->clients[client].watches[0] =
@@ -604,7 +604,7 @@ static void a_reply_waits_and_a_keepalive_does_not(void **state)
     struct fanout *f = fanout_start();
     open_session(f->cell, 0, ++f->tag, 11);
     execute(f, OP_NODE_PUT, W("d/9"), "before");
-    add(f, 1, 5000, watch_of_files(SERVICE_SCOPE_CHILDREN));
+    add(f, 1, 5000, watch_of_files(WIRE_SCOPE_CHILDREN));
     (void)await(f, write_together(f, WRITER, 8, 0));
     const uint64_t revision = f->revision;
     const uint64_t get = request(f, OP_NODE_GET, 1, W("d/9"), NULL);
@@ -630,12 +630,12 @@ static void a_reply_that_waits_through_a_pause_has_no_age(void **state)
     (void)state;
     for (int pauses = 0; pauses < 2; pauses++) {
         struct fanout *f = fanout_start();
-        add(f, 1, 5000, watch_of_files(SERVICE_SCOPE_CHILDREN));
+        add(f, 1, 5000, watch_of_files(WIRE_SCOPE_CHILDREN));
         (void)await(f, write_together(f, WRITER, 8, 0));
         struct service_request get = request_of(OP_NODE_GET, ++f->tag, 0);
         get.client = 1;
         get.name = bytes_of(W("d/0"), strlen(W("d/0")));
-        get.level = SERVICE_STALE;
+        get.level = WIRE_STALE;
         submit(f->cell, 0, &get);
         step(f);
         assert_null(answer_to(f->cell, get.tag));
@@ -655,7 +655,7 @@ static void a_reply_that_waits_too_long_follows_gaps(void **state)
     uint32_t events[2];
     for (uint32_t late = 0; late < 2; late++) {
         struct fanout *f = fanout_start();
-        add(f, 1, WATCHES, watch_of_files(SERVICE_SCOPE_CHILDREN));
+        add(f, 1, WATCHES, watch_of_files(WIRE_SCOPE_CHILDREN));
         const uint64_t tag = write_together(f, 1, LEASE_TXN_MAX, 0);
         step(f);
         step(f);
@@ -721,7 +721,7 @@ static void watches_end_over_several_turns(void **state)
     enum { WATCHES = 3 * FORGET_TURN };
     for (int deposed = 0; deposed < 2; deposed++) {
         struct fanout *f = fanout_start();
-        add(f, 1, WATCHES, watch_of_files(SERVICE_SCOPE_SUBTREE));
+        add(f, 1, WATCHES, watch_of_files(WIRE_SCOPE_SUBTREE));
         const uint64_t tag = write_together(f, 1, LEASE_TXN_MAX, 0);
         step(f);
         step(f);
@@ -764,12 +764,12 @@ static void only_a_resumed_watch_gets_the_gap(void **state)
 static void remove_some(struct fanout *f, struct rng *rng, uint64_t client)
 {
     struct expected_client *c = &f->clients[client];
-    uint64_t ids[SERVICE_WATCHES_PAGE];
+    uint64_t ids[WIRE_WATCHES_MAX];
     struct service_request removing = request_of(OP_WATCH_REMOVE, ++f->tag, 0);
     removing.client = client;
     removing.removed_watches = ids;
     for (uint64_t id = rng_below(rng, c->count + 1);
-         id < c->count && removing.unwatch_count < SERVICE_WATCHES_PAGE; id++) {
+         id < c->count && removing.unwatch_count < WIRE_WATCHES_MAX; id++) {
         ids[removing.unwatch_count++] = id;
         c->watches[id].set = false;
     }
@@ -782,7 +782,7 @@ static void act(struct fanout *f, struct rng *rng, uint32_t clients)
     const uint32_t many = 1 + (uint32_t)rng_below(rng, rng_below(rng, 4) == 0 ? 1000 : 3);
     const uint64_t back = rng_below(rng, 2) == 0 ? rng_below(rng, 3) : rng_below(rng, 9000);
     const uint64_t from = back < f->revision ? f->revision - back : f->revision;
-    struct service_watch watch = watch_of_files(SERVICE_SCOPE_CHILDREN);
+    struct wire_watch watch = watch_of_files(WIRE_SCOPE_CHILDREN);
     watch.from = f->revision - (back < 3 && back < f->revision ? back : 0);
     switch (rng_below(rng, 12)) {
     case 0:

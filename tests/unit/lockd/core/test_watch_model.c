@@ -19,7 +19,7 @@ struct happened {
 
 struct model_watch {
     bool set;
-    struct service_watch asked;
+    struct wire_watch asked;
     char path[16];
     uint64_t revision; /* All changes up to this revision were reported. */
     uint32_t next;     /* Index of the next change to check. */
@@ -29,7 +29,7 @@ struct model_watch {
 struct pending_add {
     uint64_t tag; /* 0: none. */
     uint64_t client;
-    struct service_watch asked;
+    struct wire_watch asked;
     char path[16];
     const struct model_watch *resumed; /* The watch whose cursor it has; NULL: none. */
 };
@@ -71,18 +71,18 @@ static uint32_t kind_of(const struct happened *h)
 {
     switch (h->change) {
     case LEASE_CREATED:
-        return h->kind == LEASE_FILE ? SERVICE_WATCH_CONTENT : 0;
+        return h->kind == LEASE_FILE ? WIRE_WATCH_CONTENT : 0;
     case LEASE_WRITTEN:
-        return SERVICE_WATCH_CONTENT;
+        return WIRE_WATCH_CONTENT;
     case LEASE_DELETED:
-        return SERVICE_WATCH_DELETE;
+        return WIRE_WATCH_DELETE;
     case LEASE_CONTENDED:
-        return SERVICE_WATCH_CONFLICT;
+        return WIRE_WATCH_CONFLICT;
     case LEASE_ACL_CHANGED:
-        return SERVICE_WATCH_ACL;
+        return WIRE_WATCH_ACL;
     case LEASE_GRANTED:
     case LEASE_RELEASED:
-        return SERVICE_WATCH_LOCK;
+        return WIRE_WATCH_LOCK;
     case LEASE_RELOCATED:
         break;
     }
@@ -98,14 +98,16 @@ static bool wants(const struct model_watch *m, const struct happened *h)
     const uint32_t own = kind_of(h);
     uint32_t kinds = 0;
     switch (m->asked.scope) {
-    case SERVICE_SCOPE_NODE:
-        kinds = same ? own : child && comes_or_goes ? SERVICE_WATCH_CHILD : 0;
+    case WIRE_SCOPE_NODE:
+        kinds = same ? own : child && comes_or_goes ? WIRE_WATCH_CHILD : 0;
         break;
-    case SERVICE_SCOPE_CHILDREN:
-        kinds = child ? own | (comes_or_goes ? SERVICE_WATCH_CHILD : 0u) : 0;
+    case WIRE_SCOPE_CHILDREN:
+        kinds = child ? own | (comes_or_goes ? WIRE_WATCH_CHILD : 0u) : 0;
         break;
-    case SERVICE_SCOPE_SUBTREE:
-        kinds = same ? own : below ? own | (comes_or_goes ? SERVICE_WATCH_CHILD : 0u) : 0;
+    case WIRE_SCOPE_SUBTREE:
+        kinds = same ? own : below ? own | (comes_or_goes ? WIRE_WATCH_CHILD : 0u) : 0;
+        break;
+    case WIRE_NO_SCOPE:
         break;
     }
     return (kinds & m->asked.watched) != 0 && h->revision > m->revision;
@@ -268,8 +270,8 @@ static void add_watch(struct model *model, uint32_t m)
     add->resumed = NULL;
     snprintf(add->path, sizeof add->path, "%s", path);
     add->asked = watch_of(rng_below(&model->rng, WATCHES), name,
-                          (enum service_scope)(1 + rng_below(&model->rng, 3)),
-                          1 + (uint32_t)rng_below(&model->rng, SERVICE_WATCH_ALL));
+                          (enum wire_scope)(1 + rng_below(&model->rng, 3)),
+                          1 + (uint32_t)rng_below(&model->rng, WIRE_WATCHED_ALL));
     if (rng_below(&model->rng, 2) == 0) {
         add->asked.from = rng_below(&model->rng, head + 2);
     }

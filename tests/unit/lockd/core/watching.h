@@ -142,10 +142,10 @@ static inline void expect(struct watching *w, const char *expected)
     assert_string_equal(text, expected);
 }
 
-static inline struct service_watch watch_of(uint64_t watch, const char *name,
-                                            enum service_scope scope, uint32_t watched)
+static inline struct wire_watch watch_of(uint64_t watch, const char *name,
+                                            enum wire_scope scope, uint32_t watched)
 {
-    return (struct service_watch){
+    return (struct wire_watch){
         .watch = watch,
         .name = bytes_of(name, strlen(name)),
         .scope = scope,
@@ -156,7 +156,7 @@ static inline struct service_watch watch_of(uint64_t watch, const char *name,
 }
 
 static inline void submit_watches(struct watching *w, uint32_t index, uint64_t client,
-                                  uint64_t tag, const struct service_watch *watches,
+                                  uint64_t tag, const struct wire_watch *watches,
                                   uint32_t count)
 {
     struct service_request request = request_of(OP_WATCH_ADD, tag, 0);
@@ -167,7 +167,7 @@ static inline void submit_watches(struct watching *w, uint32_t index, uint64_t c
 }
 
 static inline void set_one(struct watching *w, uint32_t index, uint64_t client, uint64_t tag,
-                           const struct service_watch *watch)
+                           const struct wire_watch *watch)
 {
     submit_watches(w, index, client, tag, watch, 1);
     settle(w->cell);

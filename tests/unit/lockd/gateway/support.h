@@ -31,7 +31,7 @@ static inline int make_gateway(void **state)
 
 /* Prints a reply to the request with this id. */
 static inline void print_reply(struct gateway *g, const struct service_reply *reply,
-                               struct wire_text id, const char *principal,
+                               struct bytes id, const char *principal,
                                struct wire_buffer *out)
 {
     struct wire_reply wire;

@@ -19,7 +19,7 @@
 static char *printed(struct gateway *g, const struct service_reply *reply)
 {
     struct wire_buffer out = {0};
-    print_reply(g, reply, (struct wire_text){.data = "\"x\"", .size = 3}, "local", &out);
+    print_reply(g, reply, (struct bytes){.chars = "\"x\"", .size = 3}, "local", &out);
     assert_false(out.failed);
     assert_true(out.size > 0 && out.data[out.size - 1] == '\n');
     char *line = calloc(1, out.size);
@@ -86,13 +86,13 @@ static void requests(void **state)
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         const struct wire_request in = {.method = cases[i].method,
-                                        .name = {.data = "/ls/a/f", .size = 7},
+                                        .name = {.chars = "/ls/a/f", .size = 7},
                                         .has_content = true,
-                                        .content = {.data = "c", .size = 1},
-                                        .kind = WIRE_DIRECTORY,
-                                        .if_generation = WIRE_ANY,
+                                        .content = {.chars = "c", .size = 1},
+                                        .kind = LEASE_DIRECTORY,
+                                        .if_generation = LEASE_ANY,
                                         .if_instance = 4,
-                                        .after = {.data = "e", .size = 1},
+                                        .after = {.chars = "e", .size = 1},
                                         .limit = 9};
         struct service_request out;
         gateway_request(*state, &in, /* client= */ 5, /* tag= */ 6, "local", &out);
@@ -121,12 +121,12 @@ static void requests_of_a_session(void **state)
     struct wire_request in = {.method = OP_LOCK_ACQUIRE,
                               .has_session = true,
                               .session = UINT64_MAX,
-                              .secret = {.data = SECRET, .size = WIRE_SECRET},
+                              .secret = {.chars = SECRET, .size = WIRE_SECRET},
                               .request = 7,
                               .ack_floor = 3,
                               .acks = {{.first = 5, .last = 6}, {.first = 8, .last = 8}},
                               .acks_count = 2,
-                              .mode = WIRE_SHARED,
+                              .mode = LEASE_SHARED,
                               .wait_ms = WIRE_WAIT_MS_MAX,
                               .create = true,
                               .delay_ms = 60000,
@@ -157,7 +157,7 @@ static void requests_of_a_session(void **state)
     assert_int_equal(out.page_cursor, 14);
     assert_int_equal(out.skip, 15);
 
-    in.mode = WIRE_EXCLUSIVE;
+    in.mode = LEASE_EXCLUSIVE;
     in.wait_ms = WIRE_FOR_EVER;
     gateway_request(*state, &in, 5, 6, "local", &out);
     assert_int_equal(out.mode, LEASE_EXCLUSIVE);
@@ -173,7 +173,7 @@ static void requests_of_a_session(void **state)
 static void session_secrets(void **state)
 {
     const struct wire_request in = {
-        .method = OP_SESSION_OPEN, .lease_ms = 5000, .label = {.data = "me", .size = 2}};
+        .method = OP_SESSION_OPEN, .lease_ms = 5000, .label = {.chars = "me", .size = 2}};
     struct service_request out[2];
     char secret[2][WIRE_SECRET];
     for (size_t i = 0; i < 2; i++) {

@@ -87,7 +87,7 @@ static void replies_and_events(void **state)
 {
     for (size_t i = 0; i < sizeof replies / sizeof replies[0]; i++) {
         struct wire_buffer out = {0};
-        print_reply(*state, &replies[i].reply, (struct wire_text){.data = "1", .size = 1},
+        print_reply(*state, &replies[i].reply, (struct bytes){.chars = "1", .size = 1},
                     "local", &out);
         expect_excerpt(&out, replies[i].excerpt);
     }

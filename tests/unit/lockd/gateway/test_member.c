@@ -15,7 +15,7 @@
 static void expect(struct gateway *g, const struct service_reply *reply, const char *line)
 {
     struct wire_buffer out = {0};
-    print_reply(g, reply, (struct wire_text){.data = "1", .size = 1}, "local", &out);
+    print_reply(g, reply, (struct bytes){.chars = "1", .size = 1}, "local", &out);
     wire_append(&out, "", 1);
     assert_false(out.failed);
     if (strstr(out.data, line) == NULL) {
@@ -28,7 +28,7 @@ static void requests(void **state)
 {
     const struct wire_request in = {.method = OP_CELL_BACKUP,
                                     .replica = WIRE_REPLICA_MAX,
-                                    .address = {.data = "h4:7500", .size = 7},
+                                    .address = {.chars = "h4:7500", .size = 7},
                                     .slot = 9,
                                     .at = {.size = 2, .bytes = {1, 0xff}}};
     struct service_request out;

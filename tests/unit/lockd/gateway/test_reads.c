@@ -39,7 +39,7 @@ static void check(struct gateway *g, const struct service_reply *reply, const ch
                   const char *part, bool there)
 {
     struct wire_buffer out = {0};
-    print_reply(g, reply, (struct wire_text){.data = "1", .size = 1}, principal, &out);
+    print_reply(g, reply, (struct bytes){.chars = "1", .size = 1}, principal, &out);
     assert_false(out.failed);
     if ((memmem(out.data, out.size, part, strlen(part)) != NULL) != there) {
         fail_msg("%.*s\n  %s %s", (int)out.size, out.data, there ? "lacks" : "has", part);
@@ -137,12 +137,12 @@ static void requests_at_levels(void **state)
 {
     static const struct {
         enum wire_level level;
-        enum service_level expected;
+        enum wire_level expected;
         uint32_t wait_ms;
-    } cases[] = {{WIRE_LINEARIZABLE, SERVICE_LINEARIZABLE, 0},
-                 {WIRE_LEASE, SERVICE_LEASE, 0},
-                 {WIRE_SEQUENTIAL, SERVICE_SEQUENTIAL, 60000},
-                 {WIRE_STALE, SERVICE_STALE, 0}};
+    } cases[] = {{WIRE_LINEARIZABLE, WIRE_LINEARIZABLE, 0},
+                 {WIRE_LEASE, WIRE_LEASE, 0},
+                 {WIRE_SEQUENTIAL, WIRE_SEQUENTIAL, 60000},
+                 {WIRE_STALE, WIRE_STALE, 0}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         const struct wire_request in = {.method = OP_NODE_GET,
                                         .level = cases[i].level,
@@ -170,13 +170,13 @@ static void answers_at_levels(void **state)
                                   .stat = {.kind = LEASE_FILE, .instance = 3}};
 #define POSITION "\"epoch\":1,\"revision\":2,\"index\":[3,4]"
     expect(*state, &reply, "},\"level\":\"linearizable\"," POSITION);
-    reply.level = SERVICE_STALE;
+    reply.level = WIRE_STALE;
     expect(*state, &reply, "},\"level\":\"stale\"," POSITION);
-    reply.level = SERVICE_SEQUENTIAL;
+    reply.level = WIRE_SEQUENTIAL;
     reply.has_age = true;
     reply.age_ms = 5;
     expect(*state, &reply, "\"level\":\"sequential\",\"age_ms\":5," POSITION);
-    reply.level = SERVICE_LEASE;
+    reply.level = WIRE_LEASE;
     expect(*state, &reply, "\"level\":\"lease\"");
     reply.outcome = SERVICE_REFUSED;
     reply.rc = LEASE_DENIED;
@@ -234,7 +234,7 @@ static void answers_to_caches(void **state)
 static void invalidations(void **state)
 {
     static char longest[LEASE_PATH_MAX];
-    static struct bytes many[SERVICE_INVALIDATE_MAX];
+    static struct bytes many[WIRE_INVALIDATE_MAX];
     memset(longest, 'x', sizeof longest);
     const struct bytes names[] = {bytes_of("", 0), bytes_of("d/f", 3)};
     struct service_event event = {.kind = SERVICE_EVENT_INVALIDATE,
@@ -258,15 +258,15 @@ static void invalidations(void **state)
 
     /* The largest possible number of names. */
     b.size = 0;
-    for (uint32_t i = 0; i < SERVICE_INVALIDATE_MAX; i++) {
+    for (uint32_t i = 0; i < WIRE_INVALIDATE_MAX; i++) {
         many[i] = bytes_of(longest, 700);
     }
     event.names = many;
-    event.names_count = SERVICE_INVALIDATE_MAX;
+    event.names_count = WIRE_INVALIDATE_MAX;
     print_event(*state, &event, "users", &b);
-    assert_true(b.size > SERVICE_INVALIDATE_MAX * 700 && b.size <= WIRE_LINE_MAX);
+    assert_true(b.size > WIRE_INVALIDATE_MAX * 700 && b.size <= WIRE_LINE_MAX);
     b.size = 0;
-    for (uint32_t i = 0; i < SERVICE_INVALIDATE_MAX; i++) {
+    for (uint32_t i = 0; i < WIRE_INVALIDATE_MAX; i++) {
         many[i] = bytes_of(longest, sizeof longest);
     }
     print_event(*state, &event, "users", &b);
@@ -280,7 +280,8 @@ static void invalidations(void **state)
 static void requests_of_acls(void **state)
 {
     const struct wire_request in = {
-        .method = OP_NODE_SET_ACL, .acl = {{"r", 1}, {NULL, 0}, {"", 0}}, .if_generation = 3};
+        .method = OP_NODE_SET_ACL, .acl = {BYTES_LITERAL("r"), {.data = NULL}, BYTES_LITERAL("")},
+        .if_generation = 3};
     struct service_request out;
     gateway_request(*state, &in, 5, 6, "users", &out);
     assert_true(bytes_equal(out.acl[LEASE_READ], bytes_of("r", 1)));

@@ -50,7 +50,8 @@ static void translate(struct scene *s, const char *method, const char *params,
     const int size = snprintf(
         line, sizeof line, "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"%s\",\"params\":{%s}}",
         method, params);
-    if (!wire_parse_request(&s->memory, (struct wire_text){line, (size_t)size}, &request,
+    if (!wire_parse_request(&s->memory, (struct bytes){.chars = line, .size = (size_t)size},
+                            &request,
                             &refusal)) {
         fail_msg("%s: %s", line, refusal.detail);
     }
@@ -126,7 +127,7 @@ static char *run(struct scene *s, const char *params)
                                         .rc = result.rc,
                                         .txn_body = txn.txn_body,
                                         .results = result.results},
-                (struct wire_text){"1", 1}, "ops", &out);
+                (struct bytes)BYTES_LITERAL("1"), "ops", &out);
     wire_append(&out, "", 1);
     return out.data;
 }
@@ -240,7 +241,7 @@ static void results_of_another_transaction_are_safe(void **state)
                                             .rc = result.rc,
                                             .txn_body = encode(request.txn, parts, sizeof parts),
                                             .results = result.results},
-                    (struct wire_text){"1", 1}, "ops", &out);
+                    (struct bytes)BYTES_LITERAL("1"), "ops", &out);
         wire_append(&out, "", 1);
         assert_non_null(
             strstr(out.data, i == 0 ? "\"results\":[{},{},{\"stat\"" : "then[2]: "));
@@ -301,7 +302,7 @@ static void quotas_have_a_subject(void **state)
 static void expect_reply(struct scene *s, const struct service_reply *reply, const char *word)
 {
     struct wire_buffer out = {.data = NULL};
-    print_reply(s->gateway, reply, (struct wire_text){"1", 1}, "ops", &out);
+    print_reply(s->gateway, reply, (struct bytes)BYTES_LITERAL("1"), "ops", &out);
     wire_append(&out, "", 1);
     if (strstr(out.data, word) == NULL) {
         fail_msg("%s\n  lacks %s", out.data, word);
@@ -376,7 +377,7 @@ static void overviews_have_quotas(void **state)
     const struct lease_quota of_directory = {.nodes = 7, .bytes = LEASE_QUOTA_NONE};
     const struct lease_quota of_principal = {
         .principal = text("web"), .nodes = LEASE_QUOTA_NONE, .bytes = 9};
-    const struct wire_text name = service_wire_text(text("/ls/a/d"));
+    const struct bytes name = text("/ls/a/d");
     const struct wire_quota quotas[] = {service_wire_quota(&of_directory, name),
                                         service_wire_quota(&of_principal, name)};
     struct wire_overview overview = {.quotas = quotas, .quotas_count = 2};

@@ -25,7 +25,7 @@ static void expect_bytes(struct wire_buffer *b, const char *expected)
 static void expect(struct gateway *g, const struct service_reply *reply, const char *part)
 {
     struct wire_buffer out = {0};
-    print_reply(g, reply, (struct wire_text){.data = "1", .size = 1}, "local", &out);
+    print_reply(g, reply, (struct bytes){.chars = "1", .size = 1}, "local", &out);
     assert_false(out.failed);
     if (memmem(out.data, out.size, part, strlen(part)) == NULL) {
         fail_msg("%.*s\n  lacks %s", (int)out.size, out.data, part);
@@ -38,12 +38,12 @@ static void expect(struct gateway *g, const struct service_reply *reply, const c
 static void requests_that_open(void **state)
 {
     struct wire_request in = {.method = OP_NODE_OPEN,
-                              .name = {.data = "/ls/a/e", .size = 7},
-                              .kind = WIRE_FILE,
+                              .name = {.chars = "/ls/a/e", .size = 7},
+                              .kind = LEASE_FILE,
                               .ephemeral = true,
                               .has_content = true,
-                              .content = {.data = "c", .size = 1},
-                              .if_instance = WIRE_ANY,
+                              .content = {.chars = "c", .size = 1},
+                              .if_instance = LEASE_ANY,
                               .handle = 3};
     struct service_request out;
     gateway_request(*state, &in, /* client= */ 5, /* tag= */ 6, "local", &out);
@@ -65,17 +65,17 @@ static void requests_that_watch(void **state)
 {
     static const struct wire_watch watches[] = {
         {.watch = 7,
-         .name = {.data = "/ls/a/d", .size = 7},
+         .name = {.chars = "/ls/a/d", .size = 7},
          .scope = WIRE_SCOPE_SUBTREE,
          .watched = WIRE_WATCH_LOCK | WIRE_WATCH_DELETE,
          .from = 44,
-         .if_instance = WIRE_ANY,
+         .if_instance = LEASE_ANY,
          .content = true},
         {.watch = 8,
-         .name = {.data = "/ls/a/e", .size = 7},
+         .name = {.chars = "/ls/a/e", .size = 7},
          .scope = WIRE_SCOPE_NODE,
          .watched = WIRE_WATCHED_ALL,
-         .from = WIRE_ANY,
+         .from = LEASE_ANY,
          .if_instance = 5,
          .old = true},
     };
@@ -89,8 +89,8 @@ static void requests_that_watch(void **state)
     assert_int_equal(out.unwatch_count, 0);
     assert_int_equal(out.watches[0].watch, 7);
     assert_true(bytes_equal(out.watches[0].name, bytes_of("/ls/a/d", 7)));
-    assert_int_equal(out.watches[0].scope, SERVICE_SCOPE_SUBTREE);
-    assert_int_equal(out.watches[0].watched, SERVICE_WATCH_LOCK | SERVICE_WATCH_DELETE);
+    assert_int_equal(out.watches[0].scope, WIRE_SCOPE_SUBTREE);
+    assert_int_equal(out.watches[0].watched, WIRE_WATCH_LOCK | WIRE_WATCH_DELETE);
     assert_int_equal(out.watches[0].from, 44);
     assert_true(out.watches[0].if_instance == LEASE_ANY);
     assert_true(out.watches[0].content);

@@ -10,7 +10,7 @@
 
 #define TEXT(literal)                                                                          \
     {                                                                                          \
-        .data = (literal), .size = sizeof(literal) - 1                                         \
+        .chars = (literal), .size = sizeof(literal) - 1                                         \
     }
 #define COUNT(array) ((uint32_t)(sizeof(array) / sizeof(array)[0]))
 #define NOW_MS UINT64_C(1797908400000) /* 2026-12-22 03:00 UTC */
@@ -64,7 +64,7 @@ static const struct wire_member cut_off[] = {
     .replica = 1, .master = 1, .role = TEXT("master"), .serving = true,                        \
     .survives_known = true, .has_age = true
 
-static const struct wire_text warnings[] = {
+static const struct bytes warnings[] = {
     TEXT("the certificate tls/replica-1.pem expires in 12 days"),
 };
 
@@ -132,14 +132,14 @@ static const struct wire_status guarded = {
 
 #define CLAIM(n, name, ms)                                                                     \
     {                                                                                          \
-        .mode = WIRE_EXCLUSIVE, .session = 0x5f00000000000000 + (n), .label = TEXT(name),      \
+        .mode = LEASE_EXCLUSIVE, .session = 0x5f00000000000000 + (n), .label = TEXT(name),      \
         .principal = TEXT("batch"), .for_ms = (ms)                                             \
     }
 
 static const struct wire_overview_claim queue[] = {
     CLAIM(10, "invoice-worker@rack-4", 12 * MINUTE),
     CLAIM(11, "invoice-worker@rack-7", 3 * MINUTE),
-    {.mode = WIRE_EXCLUSIVE, .session = 0x5f00000000000012, .for_ms = 4 * SECOND},
+    {.mode = LEASE_EXCLUSIVE, .session = 0x5f00000000000012, .for_ms = 4 * SECOND},
 };
 
 static const struct wire_overview_lock awaited[] = {
@@ -153,7 +153,7 @@ static const struct wire_overview_lock awaited[] = {
     {.name = TEXT("/ls/orders/leader/payment-gateway-in-a-rather-long-path-that-breaks"),
      .waiters = 1,
      .has_holder = true,
-     .holder = {.mode = WIRE_EXCLUSIVE,
+     .holder = {.mode = LEASE_EXCLUSIVE,
                 .session = 0x5f00000000000002,
                 .label = TEXT("gateway-2"),
                 .for_ms = 4 * SECOND,
@@ -219,11 +219,11 @@ static const struct wire_overview_master restless[] = {
 static const struct wire_quota quotas[] = {
     {.name = TEXT("/ls/orders/jobs"),
      .nodes = 10000,
-     .bytes = WIRE_ANY,
+     .bytes = LEASE_ANY,
      .used_nodes = 9001,
      .used_bytes = 3 << 20},
     {.principal = TEXT("<b>batch"),
-     .nodes = WIRE_ANY,
+     .nodes = LEASE_ANY,
      .bytes = 64 << 20,
      .used_nodes = 17,
      .used_bytes = 1 << 20},
@@ -313,10 +313,10 @@ static const struct wire_overview *crowd(void)
         while (i >= COUNT(hostile) && size < NAME) {
             names[i][size++] = "<&\">\x01"[i % 5];
         }
-        const struct wire_text name = {.data = names[i], .size = size};
-        const struct wire_text label = {.data = names[i], .size = size < 128 ? size : 128};
+        const struct bytes name = {.chars = names[i], .size = size};
+        const struct bytes label = {.chars = names[i], .size = size < 128 ? size : 128};
         const struct wire_overview_claim claim = {
-            .mode = WIRE_SHARED,
+            .mode = LEASE_SHARED,
             .session = i,
             .label = label,
             .principal = TEXT("<b>"),

@@ -140,9 +140,9 @@ static void the_page_has_a_limit(void **state)
     (void)state;
     static char worst[1024];
     memset(worst, 1, sizeof worst);
-    const struct wire_text name = {.data = worst, .size = sizeof worst};
+    const struct bytes name = {.chars = worst, .size = sizeof worst};
     struct wire_overview_lock locks[WIRE_OVERVIEW_MAX];
-    struct wire_text warnings[20];
+    struct bytes warnings[20];
     for (size_t i = 0; i < WIRE_OVERVIEW_MAX; i++) {
         locks[i] = (struct wire_overview_lock){.name = name, .has_holder = true};
         locks[i].holder.label = name;
@@ -207,11 +207,11 @@ static void reservations_are_shown_as_text(void **state)
 
 #define TEXT(literal)                                                                          \
     {                                                                                          \
-        .data = (literal), .size = sizeof(literal) - 1                                         \
+        .chars = (literal), .size = sizeof(literal) - 1                                         \
     }
 
 static const struct {
-    struct wire_text text;
+    struct bytes text;
     const char *html;
 } texts[] = {
     {TEXT(""), ""},

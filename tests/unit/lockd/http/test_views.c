@@ -37,7 +37,7 @@ static bool lists_ann(void *context, struct bytes acl)
 
 static const struct view_source *source(void)
 {
-    static const struct wire_status own = {.cell = {"c", 1}, .serving = true};
+    static const struct wire_status own = {.cell = BYTES_LITERAL("c"), .serving = true};
     static const uint64_t left_ms[VIEW_ROWS] = {0};
     static struct view_source made;
     made = (struct view_source){.state = l,

@@ -332,9 +332,9 @@ static void other_files_are_not_replaced(void **state)
 
 /* --------------------------------------------------------------------- tags */
 
-static struct wire_text text_of(const char *text)
+static struct bytes text_of(const char *text)
 {
-    return (struct wire_text){.data = text, .size = strlen(text)};
+    return (struct bytes){.chars = text, .size = strlen(text)};
 }
 
 static void tags_are_reused(void **state)
@@ -356,10 +356,10 @@ static void tags_are_reused(void **state)
     assert_int_equal(one.patient, 250);
     assert_int_equal(one.large, 250);
     assert_int_equal(two.patient, 0);
-    struct wire_text id;
+    struct bytes id;
     assert_true(tags_find(tags, tag[998], 7, &id));
     assert_int_equal(id.size, 3);
-    assert_memory_equal(id.data, "998", 3);
+    assert_memory_equal(id.chars, "998", 3);
     assert_false(tags_find(tags, tag[998], 8, &id)); /* The tag of another client. */
     assert_false(tags_find(tags, 0, 7, &id));
     assert_false(tags_find(tags, UINT64_MAX, 7, &id));

@@ -115,9 +115,9 @@ static void put_entries(uint64_t ticket, uint64_t first, uint32_t count, size_t 
 static void put_set(uint64_t applied_slot)
 {
     static const struct lease_row rows[] = {
-        {.key = {(const uint8_t *)"key", 3}, .value = {(const uint8_t *)"value", 5}},
-        {.key = {(const uint8_t *)"gone", 4}, .value = {NULL, 0}},
-        {.key = {(const uint8_t *)"g", 1}, .value = {(const uint8_t *)"", 0}},
+        {.key = BYTES_LITERAL("key"), .value = BYTES_LITERAL("value")},
+        {.key = BYTES_LITERAL("gone"), .value = {.data = NULL}},
+        {.key = BYTES_LITERAL("g"), .value = BYTES_LITERAL("")},
     };
     static struct store_set sets[1024];
     assert_true(applied_slot < 1024);

@@ -109,7 +109,7 @@ static void take_own_status(struct cell *cell, uint64_t deadline_ms,
                             struct cell_status *ret_status)
 {
     struct wire_request request = {
-        .method = OP_CELL_STATUS, .if_generation = WIRE_ANY, .if_instance = WIRE_ANY};
+        .method = OP_CELL_STATUS, .if_generation = LEASE_ANY, .if_instance = LEASE_ANY};
     struct wire_reply reply;
     *ret_status = (struct cell_status){.count = 1};
     if (cell_call(cell, /* endpoint= */ 0, &request, deadline_ms, &reply) == CELL_ANSWERED &&
@@ -190,8 +190,8 @@ static void cause_round(const struct backup *b, const struct cell_status *s)
 {
     const struct wire_request request = {.method = OP_NODE_STAT,
                                          .name = text_of("/ls/local"),
-                                         .if_generation = WIRE_ANY,
-                                         .if_instance = WIRE_ANY};
+                                         .if_generation = LEASE_ANY,
+                                         .if_instance = LEASE_ANY};
     const uint64_t now_ms = clock_now_ms();
     const bool is_late = now_ms >= b->start_ms + min_of(ROUND_MS, b->ctl->timeout_ms / 8);
     for (size_t i = 0; is_late && i < s->count; i++) {
@@ -265,9 +265,9 @@ static bool choose_source(struct backup *b)
     b->omits_level = false;
     b->transfer = (struct transfer){.file = b->transfer.file, .facts.level = status->level};
     struct backup_facts *facts = &b->transfer.facts;
-    snprintf(facts->cell, sizeof facts->cell, "%.*s", width(status->cell), status->cell.data);
+    snprintf(facts->cell, sizeof facts->cell, "%.*s", width(status->cell), status->cell.chars);
     snprintf(facts->cell_id, sizeof facts->cell_id, "%.*s", width(status->cell_id),
-             status->cell_id.data);
+             status->cell_id.chars);
     print_verbose(b->ctl, /* name= */ NULL, "from replica %" PRIu64 " at %s", status->replica,
                   cell_endpoint(b->admin_request->cell, best));
     return true;
@@ -307,11 +307,11 @@ static enum step store_piece(struct backup *b, const struct wire_snapshot_piece 
 
 static enum step step_after_error(struct backup *b, const struct wire_reply *reply)
 {
-    snprintf(b->why, sizeof b->why, "%.*s", width(reply->message), reply->message.data);
+    snprintf(b->why, sizeof b->why, "%.*s", width(reply->message), reply->message.chars);
     switch ((int)reply->error) {
     case WIRE_DENIED:
         snprintf(b->denial, sizeof b->denial, "%.*s%s", width(reply->message),
-                 reply->message.data, b->denial_advice);
+                 reply->message.chars, b->denial_advice);
         return DENIED;
     case WIRE_OVERLOADED:
         return RETRY;
@@ -429,8 +429,8 @@ static enum exit_code report(struct admin_request *a, size_t endpoint, uint64_t 
     struct wire_request request = {
         .method = OP_CELL_BACKUP,
         .stored_age_ms = age_ms < WIRE_AGE_MS_MAX ? (uint32_t)age_ms + 1 : WIRE_AGE_MS_MAX,
-        .if_generation = WIRE_ANY,
-        .if_instance = WIRE_ANY};
+        .if_generation = LEASE_ANY,
+        .if_instance = LEASE_ANY};
     struct wire_reply reply;
     const uint64_t deadline_ms = clock_now_ms() + a->ctl->timeout_ms;
     /* The connection may have ended while lockctl verified the backup. */
@@ -446,7 +446,7 @@ static enum exit_code report(struct admin_request *a, size_t endpoint, uint64_t 
         snprintf(ret_why, BACKUP_WHY_MAX, "the replica is older than 0.4.0");
         return EXIT_OTHER;
     }
-    snprintf(ret_why, BACKUP_WHY_MAX, "%.*s", width(reply.message), reply.message.data);
+    snprintf(ret_why, BACKUP_WHY_MAX, "%.*s", width(reply.message), reply.message.chars);
     return reply.error == WIRE_OK       ? EXIT_DONE
            : reply.error == WIRE_DENIED ? EXIT_DENIED
                                         : EXIT_UNAVAILABLE;

@@ -59,7 +59,7 @@ static struct wire_request query_request(const struct group_order *query, struct
     assert(!w.failed);
     struct wire_request request = remote_request(OP_GROUP_QUERY);
     request.has_content = true;
-    request.content = (struct wire_text){.data = (const char *)w.data, .size = w.size};
+    request.content = bytes_of(w.data, w.size);
     return request;
 }
 
@@ -75,7 +75,7 @@ static enum exit_code refuse_reply(const struct group_backup *b, const struct re
     if (reply->error == WIRE_DENIED) {
         return FAIL(b, EXIT_DENIED,
                     "--group needs an operator of every cell, and the cell at %s refuses: %.*s",
-                    remote_endpoints(r), width(reply->message), reply->message.data);
+                    remote_endpoints(r), width(reply->message), reply->message.chars);
     }
     return remote_refused(r, reply);
 }
@@ -87,7 +87,7 @@ static enum exit_code read_report(const struct group_backup *b, const struct rem
     if (reply->error != WIRE_OK) {
         return refuse_reply(b, r, reply);
     }
-    return group_report_decode(bytes_of(reply->content.data, reply->content.size), ret_report)
+    return group_report_decode(reply->content, ret_report)
                ? EXIT_DONE
                : FAIL(b, EXIT_OTHER,
                       "the cell at %s sent a report that this lockctl can't read; use a newer one",
@@ -133,7 +133,7 @@ static enum exit_code read_map(struct group_backup *b, struct remote *r)
         return code != EXIT_DONE ? code : refuse_reply(b, r, &reply);
     }
     struct writer w = writer_over(b->map_text, sizeof b->map_text);
-    write_raw(&w, reply.content.data, reply.content.size);
+    write_raw(&w, reply.content.chars, reply.content.size);
     if (w.failed || !group_map_parse(bytes_of(w.data, w.size), &b->map)) {
         return FAIL(b, EXIT_OTHER,
                     "the cell at %s has a map that this lockctl can't read; use a newer one",
@@ -199,7 +199,7 @@ static void note_failure(struct member *m, const struct wire_reply *reply)
     if (reply == NULL) {
         snprintf(m->why, sizeof m->why, "%s", remote_trouble(m->remote));
     } else if (reply->error != WIRE_OK) {
-        snprintf(m->why, sizeof m->why, "%.*s", width(reply->message), reply->message.data);
+        snprintf(m->why, sizeof m->why, "%.*s", width(reply->message), reply->message.chars);
     } else {
         snprintf(m->why, sizeof m->why, "it sends a different snapshot, as for another backup");
     }

@@ -15,8 +15,8 @@ struct wire_request transfer_request(const struct transfer *t)
                                  .max_level = t->facts.slot == 0 ? backup_max_level() : 0,
                                  .slot = t->facts.slot,
                                  .at = t->next,
-                                 .if_generation = WIRE_ANY,
-                                 .if_instance = WIRE_ANY};
+                                 .if_generation = LEASE_ANY,
+                                 .if_instance = LEASE_ANY};
 }
 
 bool transfer_expects(const struct transfer *t, const struct wire_snapshot_piece *piece)
@@ -42,7 +42,7 @@ bool transfer_store(struct transfer *t, const struct wire_snapshot_piece *piece,
         t->facts.wrapped = piece->wrapped;
         t->facts.made_ms = clock_us(CLOCK_REALTIME) / 1000;
     }
-    if (!backup_add(t->file, piece->data.data, piece->data.size, piece->checksum, ret_why)) {
+    if (!backup_add(t->file, piece->data.chars, piece->data.size, piece->checksum, ret_why)) {
         return false;
     }
     t->bytes += piece->data.size;

@@ -33,8 +33,8 @@ enum exit_code acl_call(const struct lockctl *ctl, struct remote *r, struct wire
     }
     const bool denied = error == WIRE_DENIED;
     print_error(ctl, /* name= */ NULL, "copying %.*s: the cell at %s refuses: %.*s%s",
-                width(request->name), request->name.data, remote_endpoints(r),
-                width(ret_reply->message), ret_reply->message.data,
+                width(request->name), request->name.chars, remote_endpoints(r),
+                width(ret_reply->message), ret_reply->message.chars,
                 denied ? "; you need all three rights on each node that differs, and must be "
                          "able to read all of acl"
                        : "");
@@ -45,7 +45,7 @@ static void free_node(struct acl_node *node)
 {
     free(node->name);
     wire_buffer_free(&node->content);
-    for (size_t i = 0; i < WIRE_RIGHTS; i++) {
+    for (size_t i = 0; i < LEASE_RIGHTS; i++) {
         free(node->lists[i]);
     }
 }
@@ -61,7 +61,7 @@ void acl_snapshot_free(struct acl_snapshot *tree)
 
 /* Appends a node named `directory`/`child` to the tree, or `directory` itself if `child` is empty.
  * Returns false if out of memory. */
-static bool add_node(struct acl_snapshot *tree, const char *directory, struct wire_text child)
+static bool add_node(struct acl_snapshot *tree, const char *directory, struct bytes child)
 {
     if (tree->count == tree->capacity) {
         const size_t capacity = 2 * tree->capacity + 16;
@@ -74,7 +74,7 @@ static bool add_node(struct acl_snapshot *tree, const char *directory, struct wi
     }
     char *name = NULL;
     if (asprintf(&name, "%s%s%.*s", directory, child.size > 0 ? "/" : "", width(child),
-                 child.data) < 0) {
+                 child.chars) < 0) {
         return false;
     }
     tree->nodes[tree->count++] = (struct acl_node){.name = name};
@@ -88,12 +88,12 @@ static enum exit_code read_lists(const struct lockctl *ctl, struct remote *r,
     struct wire_reply reply;
     const enum exit_code code = acl_call(ctl, r, &request, &reply);
     if (code != EXIT_DONE || reply.error != WIRE_OK) {
-        node->kind = WIRE_KIND_NONE;
+        node->kind = LEASE_KIND_NONE;
         return code;
     }
-    for (size_t i = 0; i < WIRE_RIGHTS; i++) {
+    for (size_t i = 0; i < LEASE_RIGHTS; i++) {
         node->lists[i] =
-            strndup(reply.acl[i].size == 0 ? "" : reply.acl[i].data, reply.acl[i].size);
+            strndup(reply.acl[i].size == 0 ? "" : reply.acl[i].chars, reply.acl[i].size);
         if (node->lists[i] == NULL) {
             return acl_out_of_memory(ctl);
         }
@@ -102,7 +102,7 @@ static enum exit_code read_lists(const struct lockctl *ctl, struct remote *r,
 }
 
 /* Reads the metadata and content of `node->name` from the cell, and the names of the ACLs that
- * protect it.  If the node doesn't exist there, `node->kind` stays WIRE_KIND_NONE. */
+ * protect it.  If the node doesn't exist there, `node->kind` stays LEASE_KIND_NONE. */
 static enum exit_code read_node(const struct lockctl *ctl, struct remote *r,
                                 struct acl_node *node)
 {
@@ -125,7 +125,7 @@ static enum exit_code read_node(const struct lockctl *ctl, struct remote *r,
         request = acl_request(OP_NODE_GET, node->name);
         code = acl_call(ctl, r, &request, &reply);
         if (code == EXIT_DONE && reply.error == WIRE_OK && reply.content.size > 0) {
-            wire_append(&node->content, reply.content.data, reply.content.size);
+            wire_append(&node->content, reply.content.chars, reply.content.size);
         }
     }
     if (code != EXIT_DONE || node->content.failed) {
@@ -168,10 +168,10 @@ enum exit_code acl_snapshot_read(const struct lockctl *ctl, struct remote *r,
         return acl_out_of_memory(ctl);
     }
     /* For the root directory, read only the names of its ACLs, not its content or children. */
-    tree->nodes[0].kind = WIRE_DIRECTORY;
+    tree->nodes[0].kind = LEASE_DIRECTORY;
     for (size_t i = 0; i < tree->count; i++) {
         enum exit_code code = (i == 0 ? read_lists : read_node)(ctl, r, &tree->nodes[i]);
-        if (code == EXIT_DONE && i > 0 && tree->nodes[i].kind == WIRE_DIRECTORY) {
+        if (code == EXIT_DONE && i > 0 && tree->nodes[i].kind == LEASE_DIRECTORY) {
             code = add_children(ctl, r, tree, tree->nodes[i].name);
         }
         if (code != EXIT_DONE) {
@@ -180,7 +180,7 @@ enum exit_code acl_snapshot_read(const struct lockctl *ctl, struct remote *r,
     }
     size_t count = 0;
     for (size_t i = 0; i < tree->count; i++) {
-        if (tree->nodes[i].kind == WIRE_KIND_NONE) {
+        if (tree->nodes[i].kind == LEASE_KIND_NONE) {
             free_node(&tree->nodes[i]);
         } else {
             tree->nodes[count++] = tree->nodes[i];

@@ -14,10 +14,10 @@
 /* A node as read from a cell.  Its snapshot owns its strings and its content. */
 struct acl_node {
     char *name;
-    enum wire_kind kind;
+    enum lease_kind kind;
     struct wire_buffer content;
     uint64_t ttl_ms; /* The node's time to live; 0 if it doesn't expire. */
-    char *lists[WIRE_RIGHTS];
+    char *lists[LEASE_RIGHTS];
 };
 
 /* One cell's root directory and all nodes of its acl/.  They are sorted by name, so the root

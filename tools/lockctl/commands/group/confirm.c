@@ -29,14 +29,14 @@ static enum exit_code send_confirmation(const struct lockctl *ctl, struct remote
     group_order_encode(&(struct group_order){.step = GROUP_CONFIRM, .cell = facts->id}, &w);
     struct wire_request request = remote_request(OP_GROUP_QUERY);
     request.has_content = true;
-    request.content = (struct wire_text){.data = (const char *)w.data, .size = w.size};
+    request.content = bytes_of(w.data, w.size);
     struct wire_reply reply;
     const enum exit_code code = remote_ask(r, &request, &reply);
     if (code != EXIT_DONE || reply.error != WIRE_OK) {
         return code != EXIT_DONE ? code : remote_refused(r, &reply);
     }
     struct group_report report;
-    if (!group_report_decode(bytes_of(reply.content.data, reply.content.size), &report) ||
+    if (!group_report_decode(reply.content, &report) ||
         report.verdict != GROUP_DONE) {
         print_error(ctl, /* name= */ NULL,
                     "--endpoints leads to several cells; give only the waiting cell's endpoints");

@@ -46,7 +46,7 @@ static bool same_content(const struct acl_node *a, const struct acl_node *b)
 
 static bool same_lists(const struct acl_node *a, const struct acl_node *b)
 {
-    for (size_t i = 0; i < WIRE_RIGHTS; i++) {
+    for (size_t i = 0; i < LEASE_RIGHTS; i++) {
         if (strcmp(a->lists[i], b->lists[i]) != 0) {
             return false;
         }
@@ -103,7 +103,7 @@ static enum exit_code check_joiner(const struct acl_sync *c)
 static bool names_a_list(const struct acl_snapshot *tree)
 {
     for (size_t i = 0; i < tree->count; i++) {
-        for (size_t right = 0; right < WIRE_RIGHTS; right++) {
+        for (size_t right = 0; right < LEASE_RIGHTS; right++) {
             if (tree->nodes[i].lists[right][0] != 0) {
                 return true;
             }
@@ -121,7 +121,7 @@ static enum exit_code ask_principal(struct remote *r, char ret_principal[PRINCIP
         return code != EXIT_DONE ? code : remote_refused(r, &reply);
     }
     snprintf(ret_principal, PRINCIPAL_SIZE, "%.*s", width(reply.principal),
-             reply.principal.data);
+             reply.principal.chars);
     return EXIT_DONE;
 }
 
@@ -158,7 +158,7 @@ static bool is_in_the_way(const struct acl_sync *c, const struct acl_node *node)
         const size_t size = strlen(wanted->nodes[i].name);
         if (strncmp(node->name, wanted->nodes[i].name, size) == 0 &&
             (node->name[size] == 0 ||
-             (node->name[size] == '/' && wanted->nodes[i].kind == WIRE_FILE))) {
+             (node->name[size] == '/' && wanted->nodes[i].kind == LEASE_FILE))) {
             return true;
         }
     }
@@ -209,7 +209,7 @@ static enum exit_code write_contents(struct acl_sync *c, bool administrators)
             request.has_content = found != NULL || node->content.size > 0;
             request.content = node->content.size == 0
                                   ? text_of("")
-                                  : (struct wire_text){node->content.data, node->content.size};
+                                  : bytes_of(node->content.data, node->content.size);
             code = acl_call(c->ctl, c->to, &request, &reply);
         }
     }
@@ -219,7 +219,7 @@ static enum exit_code write_contents(struct acl_sync *c, bool administrators)
 static struct wire_request set_lists(const struct acl_node *node)
 {
     struct wire_request request = acl_request(OP_NODE_SET_ACL, node->name);
-    for (size_t right = 0; right < WIRE_RIGHTS; right++) {
+    for (size_t right = 0; right < LEASE_RIGHTS; right++) {
         request.acl[right] = text_of(node->lists[right]);
     }
     return request;
@@ -263,7 +263,7 @@ static bool would_expose(const struct acl_sync *c)
 static enum exit_code protect_joiner(struct acl_sync *c)
 {
     char here[PRINCIPAL_SIZE] = "", there[PRINCIPAL_SIZE] = "";
-    char content[2 * PRINCIPAL_SIZE + WIRE_ACL_NAME_MAX + sizeof "list \n"];
+    char content[2 * PRINCIPAL_SIZE + LEASE_ACL_NAME_MAX + sizeof "list \n"];
     enum exit_code code = ask_principal(c->from, here);
     code = code != EXIT_DONE ? code : ask_principal(c->to, there);
     snprintf(content, sizeof content, "%s\n%s\nlist %s\n", here, there,
@@ -271,7 +271,7 @@ static enum exit_code protect_joiner(struct acl_sync *c)
 
     struct wire_request request = acl_request(OP_NODE_CREATE, ACLS);
     struct wire_reply reply;
-    request.kind = WIRE_DIRECTORY;
+    request.kind = LEASE_DIRECTORY;
     code = code != EXIT_DONE ? code : acl_call(c->ctl, c->to, &request, &reply);
 
     struct acl_node file = {.name = ACLS "/" TEMPORARY, .lists = {TEMPORARY, TEMPORARY, TEMPORARY}};
@@ -298,9 +298,9 @@ static enum exit_code resume_credential(struct acl_sync *c)
     char top[] = ACLS, file[sizeof CREDENTIALS + CREDENTIAL_ID];
     snprintf(file, sizeof file, CREDENTIALS "%016" PRIx64, remote_credential_id(c->to));
     const struct acl_node *directory =
-        acl_snapshot_find(&c->wanted, &(struct acl_node){.name = top, .kind = WIRE_DIRECTORY});
+        acl_snapshot_find(&c->wanted, &(struct acl_node){.name = top, .kind = LEASE_DIRECTORY});
     const struct acl_node *own =
-        acl_snapshot_find(&c->wanted, &(struct acl_node){.name = file, .kind = WIRE_FILE});
+        acl_snapshot_find(&c->wanted, &(struct acl_node){.name = file, .kind = LEASE_FILE});
     if (directory == NULL || own == NULL) {
         print_error(c->ctl, /* name= */ NULL, "the cell at %s doesn't have your credential",
                     remote_endpoints(c->from));

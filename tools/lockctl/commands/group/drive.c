@@ -85,7 +85,7 @@ static enum exit_code send_order(struct drive *d, const struct mover_action *act
     struct wire_request request =
         remote_request(group_is_query(action->order.step) ? OP_GROUP_QUERY : OP_GROUP_ORDER);
     request.has_content = true;
-    request.content = (struct wire_text){.data = (const char *)w.data, .size = w.size};
+    request.content = bytes_of(w.data, w.size);
 
     struct wire_reply reply;
     struct group_report report;
@@ -95,7 +95,7 @@ static enum exit_code send_order(struct drive *d, const struct mover_action *act
         return remote_refused(r, &reply);
     }
     if (answered &&
-        !group_report_decode(bytes_of(reply.content.data, reply.content.size), &report)) {
+        !group_report_decode(reply.content, &report)) {
         print_error(
             d->ctl, /* name= */ NULL,
             "the cell at %s sent a report that this lockctl can't read; use a newer one",

@@ -111,8 +111,8 @@ static bool take_path(struct group_command *c)
     if (c->full_name == NULL) {
         return false;
     }
-    const struct wire_text path = below_cell(text_of(c->full_name));
-    c->goal.name = path.size == 0 ? bytes_of(NULL, 0) : bytes_of(path.data + 1, path.size - 1);
+    const struct bytes path = below_cell(text_of(c->full_name));
+    c->goal.name = path.size == 0 ? bytes_of(NULL, 0) : bytes_of(path.chars + 1, path.size - 1);
     return true;
 }
 
@@ -237,7 +237,7 @@ static enum exit_code check_group_of_name(const struct group_command *c, struct 
     const enum exit_code code = remote_ask(entry, &request, &reply);
     if (code == EXIT_DONE && reply.error == WIRE_BAD_NAME) {
         return usage_error(c->ctl, "the cell at %s isn't part of %.*s; check --endpoints",
-                           c->ctl->endpoints, width(request.name), request.name.data);
+                           c->ctl->endpoints, width(request.name), request.name.chars);
     }
     return code;
 }

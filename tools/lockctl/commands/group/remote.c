@@ -183,7 +183,7 @@ static bool call_master(struct remote *r, const struct wire_request *request,
     r->trouble[0] = 0;
     if (!is_final) {
         snprintf(r->trouble, sizeof r->trouble, "%s: %.*s", r->endpoints,
-                 width(ret_reply->message), ret_reply->message.data);
+                 width(ret_reply->message), ret_reply->message.chars);
     }
     return is_final;
 }
@@ -277,7 +277,7 @@ static void report_denial(const struct remote *r, const char *why)
                 "this (a principal on the list that the directory acl has for both write and "
                 "change); use the certificate or credential of one, or have one add you to that "
                 "list",
-                r->endpoints, why, width(reply.principal), reply.principal.data);
+                r->endpoints, why, width(reply.principal), reply.principal.chars);
 }
 
 enum exit_code remote_refused(const struct remote *r, const struct wire_reply *reply)
@@ -286,7 +286,7 @@ enum exit_code remote_refused(const struct remote *r, const struct wire_reply *r
         return refuse_old(r);
     }
     char why[CELL_WHY_MAX];
-    snprintf(why, sizeof why, "%.*s", width(reply->message), reply->message.data);
+    snprintf(why, sizeof why, "%.*s", width(reply->message), reply->message.chars);
     if (reply->error == WIRE_DENIED) {
         report_denial(r, why);
         return EXIT_DENIED;
@@ -305,7 +305,7 @@ enum exit_code remote_describe(struct remote *r, struct remote_facts *ret_facts)
     }
     const struct wire_status *status = reply.status;
     if (status->level < PAXOS_LEVEL_GROUPS ||
-        !group_parse_number(bytes_of(status->cell_id.data, status->cell_id.size), 16, &r->id) ||
+        !group_parse_number(status->cell_id, 16, &r->id) ||
         r->id == 0) {
         return refuse_old(r);
     }
@@ -313,16 +313,16 @@ enum exit_code remote_describe(struct remote *r, struct remote_facts *ret_facts)
         .id = r->id, .reservations = status->reservations, .reserved_ms = status->reserved_ms};
     if (status->reservations > 0) {
         snprintf(ret_facts->reserved_home, sizeof ret_facts->reserved_home, "%.*s",
-                 width(status->reserved_home), status->reserved_home.data);
+                 width(status->reserved_home), status->reserved_home.chars);
     }
     snprintf(ret_facts->name, sizeof ret_facts->name, "%.*s", width(status->cell),
-             status->cell.data);
+             status->cell.chars);
     for (uint32_t i = 0; i < status->members_count; i++) {
-        const struct wire_text client = status->members[i].client;
+        const struct bytes client = status->members[i].client;
         const size_t used = strlen(ret_facts->endpoints);
         if (client.size > 0) {
             snprintf(ret_facts->endpoints + used, sizeof ret_facts->endpoints - used, "%s%.*s",
-                     used > 0 ? "," : "", width(client), client.data);
+                     used > 0 ? "," : "", width(client), client.chars);
         }
     }
     return EXIT_DONE;
@@ -340,7 +340,7 @@ bool remote_responds(const struct remotes *all, const char *endpoints)
 static uint64_t cell_id_of(const struct view *view)
 {
     uint64_t id = 0;
-    return view->answered && group_parse_number(bytes_of(view->status->cell_id.data,
+    return view->answered && group_parse_number(bytes_of(view->status->cell_id.chars,
                                                          view->status->cell_id.size),
                                                 16, &id)
                ? id

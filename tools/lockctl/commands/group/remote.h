@@ -95,7 +95,7 @@ void remote_report_obstruction(const struct remote *r, struct bytes name);
 static inline struct wire_request remote_request(enum operation method)
 {
     return (struct wire_request){
-        .method = method, .if_generation = WIRE_ANY, .if_instance = WIRE_ANY};
+        .method = method, .if_generation = LEASE_ANY, .if_instance = LEASE_ANY};
 }
 
 static inline struct bytes bytes_of_text(const char *text)

@@ -51,11 +51,11 @@ void past_free(struct past *past)
 
 /* ------------------------------------------------------------------- events */
 
-static const char *copy_text(char **at, struct wire_text text)
+static const char *copy_text(char **at, struct bytes text)
 {
     char *copy = *at;
     if (text.size > 0) {
-        memcpy(copy, text.data, text.size);
+        memcpy(copy, text.chars, text.size);
     }
     *at += text.size + 1; /* The zeroed memory supplies the NUL. */
     return copy;
@@ -84,13 +84,13 @@ static struct lockd_event *copy_event(const struct wire_event *event)
         .first_revision = event->revision,
         .count = 1,
         .name = copy_text(&at, event->name),
-        .kind = event->kind == WIRE_DIRECTORY ? LOCKD_DIRECTORY : LOCKD_FILE,
+        .kind = event->kind == LEASE_DIRECTORY ? LOCKD_DIRECTORY : LOCKD_FILE,
         .ephemeral = event->ephemeral,
         .instance = event->instance,
         .modified_ms = event->modified_ms,
         .generation = event->generation,
         .size = event->size,
-        .mode = event->mode == WIRE_SHARED ? LOCKD_SHARED : LOCKD_EXCLUSIVE,
+        .mode = event->mode == LEASE_SHARED ? LOCKD_SHARED : LOCKD_EXCLUSIVE,
         .token = event->token,
         .failed = event->failed,
         .delay_ms = event->delay_ms,
@@ -176,7 +176,7 @@ static bool call(struct past_search *s, struct wire_request *request,
                  struct wire_reply *ret_reply)
 {
     struct admin_request *a = &s->request;
-    request->if_generation = request->if_instance = WIRE_ANY;
+    request->if_generation = request->if_instance = LEASE_ANY;
     return cell_call(a->cell, CELL_MASTER, request, clock_now_ms() + s->ctl->timeout_ms,
                      ret_reply) == CELL_ANSWERED &&
            !s->ended;
@@ -196,7 +196,7 @@ static bool run_watch(struct past_search *s, const char *name, enum wire_scope s
                                      .scope = scope,
                                      .watched = watched,
                                      .from = s->from,
-                                     .if_instance = WIRE_ANY,
+                                     .if_instance = LEASE_ANY,
                                      .each = !s->merges && !s->wants_time};
     struct wire_request add = {.method = OP_WATCH_ADD, .watches = &watch, .watches_count = 1};
     struct wire_request read = {.method = OP_NODE_STAT, .name = text_of(name)};
@@ -269,7 +269,7 @@ static enum exit_code search(struct past_search *s, const char *name, enum wire_
         } else if (reply.error == WIRE_INVALID_PARAMS && !s->merges) {
             s->merges = true;
         } else if (reply.error != WIRE_OK) {
-            print_error(s->ctl, name, "%.*s", width(reply.message), reply.message.data);
+            print_error(s->ctl, name, "%.*s", width(reply.message), reply.message.chars);
             return reply.error == WIRE_DENIED ? EXIT_DENIED : EXIT_OTHER;
         } else if (!s->incomplete) {
             return EXIT_DONE;

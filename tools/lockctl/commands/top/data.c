@@ -29,13 +29,13 @@ static size_t choose_endpoint(const struct cell_status *s)
 }
 
 /* Copies the reply, because the next request overwrites it. */
-static bool store_overview(struct top_data *data, struct wire_text line)
+static bool store_overview(struct top_data *data, struct bytes line)
 {
     struct wire_reply reply;
-    wire_append(&data->line, line.data, line.size);
+    wire_append(&data->line, line.chars, line.size);
     if (data->line.failed ||
         !wire_parse_reply(&data->memory, OP_CELL_OVERVIEW,
-                          (struct wire_text){.data = data->line.data, .size = data->line.size},
+                          (struct bytes){.chars = data->line.data, .size = data->line.size},
                           &reply, data->trouble)) {
         return false;
     }
@@ -59,7 +59,7 @@ static void take_overview(struct top_data *data, struct cell *cell, uint64_t dea
                  (unsigned long long)data->status.views[endpoint].status->replica);
     } else if (reply.error != WIRE_OK) {
         snprintf(data->trouble, sizeof data->trouble, "%.*s", width(reply.message),
-                 reply.message.data);
+                 reply.message.chars);
     } else {
         store_overview(data, cell_reply_line(cell));
     }

@@ -86,7 +86,7 @@ static int character_width(const char *text, size_t size, size_t *ret_size)
 }
 
 /* Prints as much of the text as fits into `width` columns.  Returns how many it takes. */
-static unsigned put_clean(struct frame *f, struct wire_text text, unsigned width)
+static unsigned put_clean(struct frame *f, struct bytes text, unsigned width)
 {
     const locale_t before = f->utf8 == (locale_t)0 ? (locale_t)0 : uselocale(f->utf8);
     size_t last_size = f->out.size; /* Before the last character that takes a column. */
@@ -95,7 +95,7 @@ static unsigned put_clean(struct frame *f, struct wire_text text, unsigned width
     unsigned accents = 0;
     for (size_t at = 0; at < text.size;) {
         size_t size = 0;
-        const int columns = character_width(text.data + at, text.size - at, &size);
+        const int columns = character_width(text.chars + at, text.size - at, &size);
         accents = columns == 0 ? accents + 1 : 0;
         const bool shown = columns > 0 || (columns == 0 && used > 0 && accents <= ACCENTS_MAX);
         const unsigned takes = columns > 0 ? (unsigned)columns : columns == 0 ? 0 : 1;
@@ -113,7 +113,7 @@ static unsigned put_clean(struct frame *f, struct wire_text text, unsigned width
             last_used = used;
         }
         if (shown) {
-            wire_append(&f->out, text.data + at, size);
+            wire_append(&f->out, text.chars + at, size);
         } else if (columns < 0) {
             put(f, "?");
         }
@@ -146,7 +146,7 @@ static void put_blanks(struct frame *f, unsigned count)
     }
 }
 
-void frame_add(struct frame *f, struct wire_text text)
+void frame_add(struct frame *f, struct bytes text)
 {
     f->column += put_clean(f, text, frame_room(f));
 }
@@ -158,10 +158,10 @@ void frame_addf(struct frame *f, const char *format, ...)
     va_start(arguments, format);
     vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
-    frame_add(f, (struct wire_text){.data = text, .size = strlen(text)});
+    frame_add(f, (struct bytes){.chars = text, .size = strlen(text)});
 }
 
-void frame_text(struct frame *f, unsigned width, struct wire_text text)
+void frame_text(struct frame *f, unsigned width, struct bytes text)
 {
     const unsigned room = width < frame_room(f) ? width : frame_room(f);
     const unsigned used = put_clean(f, text, room);
@@ -178,21 +178,21 @@ void frame_number(struct frame *f, unsigned width, const char *format, ...)
     va_end(arguments);
     const unsigned size = (unsigned)strlen(text);
     put_blanks(f, size < width ? width - size : 0);
-    frame_add(f, (struct wire_text){.data = text, .size = size});
+    frame_add(f, (struct bytes){.chars = text, .size = size});
     put_blanks(f, GAP);
 }
 
 /* Returns how many bytes of the text fit into `room` columns, if it is broken at a blank. */
-static size_t size_of_row(struct frame *f, struct wire_text text, unsigned room)
+static size_t size_of_row(struct frame *f, struct bytes text, unsigned room)
 {
     const size_t before = f->out.size;
     size_t end = 0;
     while (end < text.size) {
-        const char *blank = memchr(text.data + end + 1, ' ', text.size - end - 1);
-        const size_t next = blank == NULL ? text.size : (size_t)(blank - text.data);
+        const char *blank = memchr(text.chars + end + 1, ' ', text.size - end - 1);
+        const size_t next = blank == NULL ? text.size : (size_t)(blank - text.chars);
         /* One column more, because a text that is too wide would be cut. */
         const bool fits =
-            put_clean(f, (struct wire_text){.data = text.data, .size = next}, room + 1) <= room;
+            put_clean(f, (struct bytes){.chars = text.chars, .size = next}, room + 1) <= room;
         f->out.size = before;
         if (!fits) {
             break;
@@ -202,17 +202,17 @@ static size_t size_of_row(struct frame *f, struct wire_text text, unsigned room)
     return end;
 }
 
-void frame_wrap(struct frame *f, struct wire_text text)
+void frame_wrap(struct frame *f, struct bytes text)
 {
     while (text.size > 0) {
         size_t size = size_of_row(f, text, frame_room(f));
         size = size == 0 ? text.size : size; /* The first word is too long: it is cut. */
-        frame_add(f, (struct wire_text){.data = text.data, .size = size});
+        frame_add(f, (struct bytes){.chars = text.chars, .size = size});
         frame_end_row(f);
-        while (size < text.size && text.data[size] == ' ') {
+        while (size < text.size && text.chars[size] == ' ') {
             size++;
         }
-        text = (struct wire_text){.data = text.data + size, .size = text.size - size};
+        text = (struct bytes){.chars = text.chars + size, .size = text.size - size};
         put_blanks(f, text.size > 0 ? GAP : 0);
     }
 }

@@ -39,16 +39,16 @@ void frame_begin(struct frame *f, unsigned columns, unsigned rows, bool terminal
 
 /* Prints a column of this width, and a gap of two.  A number is at the right of its column, and
  * a text at the left. */
-void frame_text(struct frame *f, unsigned width, struct wire_text text);
+void frame_text(struct frame *f, unsigned width, struct bytes text);
 __attribute__((format(printf, 3, 4))) void frame_number(struct frame *f, unsigned width,
                                                         const char *format, ...);
 
 /* Appends to the current row without columns, as far as there is room. */
-void frame_add(struct frame *f, struct wire_text text);
+void frame_add(struct frame *f, struct bytes text);
 __attribute__((format(printf, 2, 3))) void frame_addf(struct frame *f, const char *format, ...);
 
 /* Prints a sentence in as many rows as it needs, and ends the last one. */
-void frame_wrap(struct frame *f, struct wire_text text);
+void frame_wrap(struct frame *f, struct bytes text);
 
 /* Makes the whole row stand out; call it before the first column. */
 void frame_bold(struct frame *f);

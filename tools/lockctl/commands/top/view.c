@@ -41,13 +41,13 @@ static void print_duration(struct frame *f, uint64_t ms)
     }
 }
 
-enum { OWNER_SIZE = WIRE_LABEL_MAX + 64 };
+enum { OWNER_SIZE = LEASE_LABEL_MAX + 64 };
 
 /* Formats a session's label or, if it has none, its id. */
-static void format_owner(uint64_t session, struct wire_text label, char ret_text[OWNER_SIZE])
+static void format_owner(uint64_t session, struct bytes label, char ret_text[OWNER_SIZE])
 {
     if (label.size > 0) {
-        snprintf(ret_text, OWNER_SIZE, "%.*s", width(label), label.data);
+        snprintf(ret_text, OWNER_SIZE, "%.*s", width(label), label.chars);
     } else {
         snprintf(ret_text, OWNER_SIZE, "session %016" PRIx64, session);
     }
@@ -382,7 +382,7 @@ static void draw_lock(struct frame *f, const struct wire_overview_lock *lock, en
         frame_number(f, 7, "-");
     }
     if (list == HELD) {
-        frame_number(f, 7, "%s", lock->holder.mode == WIRE_SHARED ? "shared" : "excl");
+        frame_number(f, 7, "%s", lock->holder.mode == LEASE_SHARED ? "shared" : "excl");
     }
     frame_number(f, 7, "%" PRIu64, lock->waiters);
     const struct widths widths = widths_of(f);

@@ -97,11 +97,11 @@ static struct txn_refusal refusal_in(const struct lockd_txn *txn,
 
 /* Returns the reason in the cell's explanation, which begins with a position and a node, such
  * as "then[1], /ls/CELL/a: ".  Returns NULL if the explanation names a different node. */
-static const char *reason_after(const char *detail, struct wire_text name)
+static const char *reason_after(const char *detail, struct bytes name)
 {
-    const struct wire_text below = below_cell(name);
+    const struct bytes below = below_cell(name);
     for (const char *at = detail; *at != 0; at++) {
-        if (strncmp(at, below.data, below.size) == 0 &&
+        if (strncmp(at, below.chars, below.size) == 0 &&
             strncmp(at + below.size, ": ", 2) == 0) {
             return at + below.size + 2;
         }
@@ -113,8 +113,8 @@ static const char *reason_after(const char *detail, struct wire_text name)
  * has an unexpected form. */
 static const char *reason_of(const struct txn_refusal *refusal, const char *detail)
 {
-    struct wire_text lock;
-    enum wire_mode mode;
+    struct bytes lock;
+    enum lease_mode mode;
     uint64_t token;
     const char *reason =
         refusal->name != NULL ? reason_after(detail, text_of(refusal->name)) : NULL;

@@ -195,23 +195,23 @@ static bool complete(const struct lockctl *ctl, const char *path, json_t *params
 /* -------------------------------------------------------------------- result */
 
 /* Copies a text, with a NUL at its end.  NULL stays NULL. */
-static const char *keep_text(struct txn_file *file, struct wire_text text)
+static const char *keep_text(struct txn_file *file, struct bytes text)
 {
     if (text.data == NULL) {
         return NULL;
     }
     char *copy = batch_allocate(text.size + 1);
-    memcpy(copy, text.data, text.size);
+    memcpy(copy, text.chars, text.size);
     file->texts[file->texts_count++] = copy;
     return copy;
 }
 
-static const char *keep_sequencer(struct txn_file *file, const struct wire_guard *guard)
+static const char *keep_sequencer(struct txn_file *file, const struct lease_guard *guard)
 {
     char *text = NULL;
-    if (guard->name.data == NULL ||
-        asprintf(&text, "%.*s:%s:%llu", (int)guard->name.size, guard->name.data,
-                 mode_text(guard->mode == WIRE_SHARED ? LOCKD_SHARED : LOCKD_EXCLUSIVE),
+    if (guard->path.data == NULL ||
+        asprintf(&text, "%.*s:%s:%llu", (int)guard->path.size, guard->path.chars,
+                 mode_text(guard->mode == LEASE_SHARED ? LOCKD_SHARED : LOCKD_EXCLUSIVE),
                  (unsigned long long)guard->token) < 0) {
         return NULL;
     }
@@ -220,30 +220,30 @@ static const char *keep_sequencer(struct txn_file *file, const struct wire_guard
 }
 
 static struct lockd_condition condition_of(struct txn_file *file,
-                                           const struct wire_condition *c)
+                                           const struct lease_condition *c)
 {
-    static const enum lockd_test tests[] = {[WIRE_IF_EXISTS] = LOCKD_IF_EXISTS,
-                                            [WIRE_IF_MISSING] = LOCKD_IF_MISSING,
-                                            [WIRE_IF_GENERATION] = LOCKD_IF_GENERATION,
-                                            [WIRE_IF_INSTANCE] = LOCKD_IF_INSTANCE,
-                                            [WIRE_IF_CONTENT] = LOCKD_IF_CONTENT,
-                                            [WIRE_IF_LOCKED] = LOCKD_IF_LOCKED,
-                                            [WIRE_IF_FREE] = LOCKD_IF_FREE,
-                                            [WIRE_IF_HELD] = LOCKD_IF_HELD};
+    static const enum lockd_test tests[] = {[LEASE_IF_EXISTS] = LOCKD_IF_EXISTS,
+                                            [LEASE_IF_MISSING] = LOCKD_IF_MISSING,
+                                            [LEASE_IF_GENERATION] = LOCKD_IF_GENERATION,
+                                            [LEASE_IF_INSTANCE] = LOCKD_IF_INSTANCE,
+                                            [LEASE_IF_CONTENT] = LOCKD_IF_CONTENT,
+                                            [LEASE_IF_LOCKED] = LOCKD_IF_LOCKED,
+                                            [LEASE_IF_FREE] = LOCKD_IF_FREE,
+                                            [LEASE_IF_HELD] = LOCKD_IF_HELD};
     return (struct lockd_condition){.size = sizeof(struct lockd_condition),
                                     .test = tests[c->test],
-                                    .name = c->test == WIRE_IF_HELD
+                                    .name = c->test == LEASE_IF_HELD
                                                 ? keep_sequencer(file, &c->guard)
-                                                : keep_text(file, c->name),
+                                                : keep_text(file, c->path),
                                     .number = c->number,
-                                    .content = c->content.data,
+                                    .content = c->content.chars,
                                     .content_size = c->content.size};
 }
 
 /* To the library, 0 means any instance.  In a request it matches none, like the highest number. */
 static uint64_t instance_of(const struct wire_request *r)
 {
-    return r->if_instance == WIRE_ANY ? 0 : r->if_instance == 0 ? WIRE_NUMBER_MAX : r->if_instance;
+    return r->if_instance == LEASE_ANY ? 0 : r->if_instance == 0 ? WIRE_NUMBER_MAX : r->if_instance;
 }
 
 static struct lockd_op operation_of(struct txn_file *file, const struct wire_request *r)
@@ -255,18 +255,18 @@ static struct lockd_op operation_of(struct txn_file *file, const struct wire_req
                                   : r->method == OP_NODE_SET_ACL ? LOCKD_SET_ACL
                                                                  : LOCKD_GET,
                           .name = keep_text(file, r->name),
-                          .content = r->has_content ? r->content.data : NULL,
+                          .content = r->has_content ? r->content.chars : NULL,
                           .content_size = r->has_content ? r->content.size : 0,
-                          .generation_given = r->if_generation != WIRE_ANY,
-                          .if_generation = r->if_generation != WIRE_ANY ? r->if_generation : 0,
+                          .generation_given = r->if_generation != LEASE_ANY,
+                          .if_generation = r->if_generation != LEASE_ANY ? r->if_generation : 0,
                           .if_instance = instance_of(r),
                           .if_held = keep_sequencer(file, &r->guard),
                           .ttl_ms =
-                              r->ttl_ms == WIRE_NO_TTL ? LOCKD_FOR_EVER : (int64_t)r->ttl_ms,
+                              r->ttl_ms == LEASE_TTL_NONE ? LOCKD_FOR_EVER : (int64_t)r->ttl_ms,
                           .sequential = r->sequential,
                           .parents = r->parents};
     if (r->method == OP_NODE_PUT || r->method == OP_NODE_CREATE) {
-        op.kind = r->kind == WIRE_DIRECTORY ? LOCKD_DIRECTORY : LOCKD_FILE;
+        op.kind = r->kind == LEASE_DIRECTORY ? LOCKD_DIRECTORY : LOCKD_FILE;
     }
     if (r->method == OP_NODE_SET_ACL) {
         struct lockd_acl *acl = batch_allocate(sizeof *acl);
@@ -295,7 +295,7 @@ static void translate(struct txn_file *file, const struct wire_request *request)
     enum { TEXTS = 6 }; /* Allocations for one operation. */
     struct lockd_condition *conditions =
         batch_allocate((request->conditions_count + 1) * sizeof *conditions);
-    file->texts = batch_allocate((size_t)(WIRE_TXN_MAX + 1) * TEXTS * sizeof *file->texts);
+    file->texts = batch_allocate((size_t)(LEASE_TXN_MAX + 1) * TEXTS * sizeof *file->texts);
     file->texts[file->texts_count++] = (char *)conditions;
     for (size_t i = 0; i < request->conditions_count; i++) {
         conditions[i] = condition_of(file, &request->conditions[i]);

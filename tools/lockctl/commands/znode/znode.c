@@ -46,10 +46,10 @@ enum exit_code znode_call(struct admin_request *a, enum operation method, const 
 {
     const uint64_t deadline_ms = clock_now_ms() + a->ctl->timeout_ms;
     const struct wire_request request = {.method = method,
-                                         .if_generation = WIRE_ANY,
-                                         .if_instance = WIRE_ANY,
+                                         .if_generation = LEASE_ANY,
+                                         .if_instance = LEASE_ANY,
                                          .has_content = true,
-                                         .content = {(const char *)w->data, w->size}};
+                                         .content = bytes_of(w->data, w->size)};
     struct wire_reply reply;
     enum exit_code code;
     while ((code = admin_request_ask(a, &request, &reply)) == EXIT_DONE &&
@@ -61,13 +61,13 @@ enum exit_code znode_call(struct admin_request *a, enum operation method, const 
         return code;
     }
     if (reply.error == WIRE_NOT_POSSIBLE) { /* Its message has the next step. */
-        print_error(a->ctl, /* name= */ NULL, "%.*s", width(reply.message), reply.message.data);
+        print_error(a->ctl, /* name= */ NULL, "%.*s", width(reply.message), reply.message.chars);
         return EXIT_CONFLICT;
     }
     if (reply.error != WIRE_OK) {
         return admin_request_refused(a, &reply);
     }
-    *ret_rest = reader_over(bytes_of(reply.content.data, reply.content.size));
+    *ret_rest = reader_over(reply.content);
     *ret_status = znode_status_read(ret_rest);
     return EXIT_DONE;
 }

@@ -38,7 +38,7 @@ static bool member_add_accepts(const char *text)
     wire_put_string(&line, wire_word(text));
     WIRE_PUT(&line, "}}");
     const bool accepted =
-        wire_parse_request(&memory, wire_text_of(line.data, line.size), &request, &refusal);
+        wire_parse_request(&memory, bytes_of(line.data, line.size), &request, &refusal);
     wire_buffer_free(&line);
     wire_memory_free(&memory);
     return accepted;

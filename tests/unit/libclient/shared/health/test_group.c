@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#define TEXT(literal) {.data = (literal), .size = sizeof(literal) - 1}
+#define TEXT BYTES_LITERAL
 #define LINK(to, state_)                                                                       \
     .group_links = &(const struct wire_group_link){TEXT(to), TEXT(state_), TEXT("the reason")}, \
     .group_links_count = 1
@@ -92,9 +92,10 @@ static void set_cell(struct scene *s, size_t i, const char *name, const char *id
     static const struct wire_member member = {.id = 1, .peer = TEXT("h:1"), .heard = true};
     struct wire_status *master = &s->status[i];
     *master = *status;
-    master->cell = (struct wire_text){name, strlen(name)};
-    master->cell_id = status->cell_id.size > 0 ? status->cell_id : (struct wire_text){id, 1};
-    master->group = (struct wire_text)TEXT("prod");
+    master->cell = (struct bytes){.chars = name, .size = strlen(name)};
+    master->cell_id =
+        status->cell_id.size > 0 ? status->cell_id : (struct bytes){.chars = id, .size = 1};
+    master->group = (struct bytes)TEXT("prod");
     master->group_epoch = status->group_epoch != 0 ? status->group_epoch : 7;
     master->serving = !status->group_waiting;
     master->members = &member;

@@ -16,30 +16,30 @@
 
 #include <cmocka.h>
 
-static inline struct wire_text text(const char *word)
+static inline struct bytes text(const char *word)
 {
-    return wire_text_of(word, strlen(word));
+    return bytes_of(word, strlen(word));
 }
 
-static inline bool same(struct wire_text a, struct wire_text b)
+static inline bool same(struct bytes a, struct bytes b)
 {
-    return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
+    return a.size == b.size && (a.size == 0 || memcmp(a.chars, b.chars, a.size) == 0);
 }
 
-static inline void assert_text(struct wire_text actual, const char *expected)
+static inline void assert_text(struct bytes actual, const char *expected)
 {
     if (!same(actual, text(expected))) {
-        fail_msg("\"%.*s\" instead of \"%s\"", (int)actual.size, actual.data, expected);
+        fail_msg("\"%.*s\" instead of \"%s\"", (int)actual.size, actual.chars, expected);
     }
 }
 
 /* The line without its newline, which must be the only one. */
-static inline struct wire_text line_of(const struct wire_buffer *b)
+static inline struct bytes line_of(const struct wire_buffer *b)
 {
     assert_false(b->failed);
     assert_true(b->size > 1);
     assert_ptr_equal(memchr(b->data, '\n', b->size), b->data + b->size - 1);
-    return wire_text_of(b->data, b->size - 1);
+    return bytes_of(b->data, b->size - 1);
 }
 
 /* Changes, inserts or removes one to four bytes.  The line must have room for four more. */

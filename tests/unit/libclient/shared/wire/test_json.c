@@ -12,20 +12,20 @@
 
 /* Sends the text as the value of a parameter that no method has.  If the text is JSON, the
  * refusal names that parameter; otherwise it is a parse error. */
-static bool is_value(struct wire_text value)
+static bool is_value(struct bytes value)
 {
     const size_t head = sizeof HEAD - 1;
     const size_t size = head + value.size + sizeof TAIL - 1;
     char *line = malloc(size);
     assert_non_null(line);
     memcpy(line, HEAD, head);
-    memcpy(line + head, value.data, value.size);
+    memcpy(line + head, value.chars, value.size);
     memcpy(line + head + value.size, TAIL, sizeof TAIL - 1);
 
     struct wire_memory memory = {.root = NULL};
     struct wire_request request;
     struct wire_refusal refusal;
-    assert_false(wire_parse_request(&memory, wire_text_of(line, size), &request, &refusal));
+    assert_false(wire_parse_request(&memory, bytes_of(line, size), &request, &refusal));
     wire_memory_free(&memory);
     free(line);
     if (refusal.error == WIRE_INVALID_PARAMS) {
@@ -55,7 +55,7 @@ struct value_case {
 static void check(const struct value_case *cases, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        if (is_value(wire_text_of(cases[i].text, cases[i].size)) != cases[i].json) {
+        if (is_value(bytes_of(cases[i].text, cases[i].size)) != cases[i].json) {
             fail_msg("%s is %s", cases[i].text, cases[i].json ? "refused" : "taken");
         }
     }
@@ -286,13 +286,13 @@ static void depth_and_size(void **state)
     for (size_t levels = 1; levels < 20; levels++) {
         memset(text, '[', levels);
         memset(text + levels, ']', levels);
-        assert_int_equal(is_value(wire_text_of(text, 2 * levels)),
+        assert_int_equal(is_value(bytes_of(text, 2 * levels)),
                          levels + 2 <= WIRE_DEPTH_MAX);
     }
     const size_t room = WIRE_LINE_MAX - 1 - (sizeof HEAD - 1) - (sizeof TAIL - 1);
     memset(text, 'a', sizeof text);
     text[0] = text[room - 1] = '"';
-    assert_true(is_value(wire_text_of(text, room))); /* WIRE_LINE_MAX with the newline. */
+    assert_true(is_value(bytes_of(text, room))); /* WIRE_LINE_MAX with the newline. */
 }
 
 /* Section 2: any value is a JSON text, but a message must be an object, one per line. */

@@ -230,7 +230,7 @@ static void test_defaults(void **state)
     assert_int_equal(r.session, 0x0123456789abcdef);
     assert_text(r.secret, SECRET);
     assert_int_equal(r.request, 7);
-    assert_int_equal(r.mode, WIRE_EXCLUSIVE);
+    assert_int_equal(r.mode, LEASE_EXCLUSIVE);
     assert_true(r.wait_ms == WIRE_FOR_EVER);
     assert_false(r.create);
     assert_int_equal(r.handle, 0);
@@ -239,7 +239,7 @@ static void test_defaults(void **state)
     assert_int_equal(r.places, 0);
     assert_true(wire_parse_request(&memory, text(ACQUIRE(",\"places\":2")), &r, &refusal));
     assert_int_equal(r.places, 2);
-    assert_int_equal(r.mode, WIRE_SHARED);
+    assert_int_equal(r.mode, LEASE_SHARED);
     assert_true(wire_parse_request(&memory, text(OPEN("")), &r, &refusal));
     assert_false(r.has_session);
     assert_int_equal(r.lease_ms, 0);

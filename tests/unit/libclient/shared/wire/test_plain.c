@@ -78,9 +78,9 @@ static void assert_same_value(const struct wire_value *a, const struct wire_valu
 }
 
 /* False: plain.c doesn't accept the line. */
-static bool compare(struct wire_memory *plain, struct wire_memory *other, struct wire_text line)
+static bool compare(struct wire_memory *plain, struct wire_memory *other, struct bytes line)
 {
-    struct wire_text id = {.data = NULL};
+    struct bytes id = {.chars = NULL};
     struct wire_json json;
     char detail[WIRE_DETAIL_MAX];
     if (!wire_plain_load(plain, line, &id)) {
@@ -106,8 +106,8 @@ static void test_plain_and_other_lines(void **state)
     for (size_t i = 0; i < sizeof other_lines / sizeof other_lines[0]; i++) {
         assert_false(compare(&plain, &other, text(other_lines[i])));
     }
-    assert_false(compare(&plain, &other, wire_text_of("{\"a\":\"\0\"}", 9)));
-    assert_false(compare(&plain, &other, wire_text_of("{}\0", 3)));
+    assert_false(compare(&plain, &other, bytes_of("{\"a\":\"\0\"}", 9)));
+    assert_false(compare(&plain, &other, bytes_of("{}\0", 3)));
     wire_memory_free(&plain);
     wire_memory_free(&other);
 }
@@ -127,7 +127,7 @@ static void test_mutated_lines(void **state)
         mutate(&rng, line, &size);
         line = realloc(line, size + 1); /* So that a sanitizer detects an overrun. */
         assert_non_null(line);
-        taken += compare(&plain, &other, wire_text_of(line, size));
+        taken += compare(&plain, &other, bytes_of(line, size));
         free(line);
     }
     assert_in_range(taken, MUTATIONS / 10, MUTATIONS);

@@ -128,11 +128,11 @@ static void test_defaults(void **state)
     assert_int_equal(r.max_age_ms, 0);
     assert_false(r.cache);
     assert_true(wire_parse_request(&memory, text(SET("\"write\":\"\"")), &r, &refusal));
-    assert_null(r.acl[0].data); /* Stays as it is. */
-    assert_non_null(r.acl[1].data);
+    assert_null(r.acl[0].chars); /* Stays as it is. */
+    assert_non_null(r.acl[1].chars);
     assert_int_equal(r.acl[1].size, 0); /* Allows everyone. */
-    assert_null(r.acl[2].data);
-    assert_true(r.if_generation == WIRE_ANY);
+    assert_null(r.acl[2].chars);
+    assert_true(r.if_generation == LEASE_ANY);
     wire_memory_free(&memory);
 }
 
@@ -209,9 +209,9 @@ static void assert_printed(const struct wire_reply *reply, const char *expected)
 static void test_how_replies_look(void **state)
 {
     (void)state;
-    const struct wire_child children[] = {
-        {.name = {"a", 1}, .stat = {.kind = WIRE_DIRECTORY}, .denied = true}};
-    struct wire_reply reply = {.id = {"1", 1},
+    const struct lease_child children[] = {
+        {.name = BYTES_LITERAL("a"), .stat = {.kind = LEASE_DIRECTORY}, .denied = true}};
+    struct wire_reply reply = {.id = BYTES_LITERAL("1"),
                                .method = OP_NODE_LIST,
                                .has_position = true,
                                .children = children,
@@ -227,15 +227,16 @@ static void test_how_replies_look(void **state)
     reply.age_ms = 12;
     assert_printed(&reply, LIST "\"sequential\",\"age_ms\":12," END);
 
-    reply = (struct wire_reply){.id = {"1", 1},
+    reply = (struct wire_reply){.id = BYTES_LITERAL("1"),
                                 .method = OP_NODE_GET_ACL,
                                 .has_position = true,
                                 .has_acl = true,
-                                .acl = {{"r", 1}, {"", 0}, {"c", 1}}};
+                                .acl = {BYTES_LITERAL("r"), BYTES_LITERAL(""), BYTES_LITERAL("c")}};
     assert_printed(&reply, "{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":{\"acl\":{\"read\":\"r\","
                            "\"write\":\"\",\"change\":\"c\"},\"level\":\"linearizable\"," END);
     reply = (struct wire_reply){
-        .id = {"1", 1}, .method = OP_NODE_GET, .error = WIRE_NO_NODE, .has_position = true};
+        .id = BYTES_LITERAL("1"), .method = OP_NODE_GET, .error = WIRE_NO_NODE,
+        .has_position = true};
 #define ERROR_END                                                                              \
     "\"epoch\":0,\"revision\":0,\"index\":[0,0],\"retry\":\"no\",\"final\":true}}}"
 #define NO_NODE                                                                                \
@@ -245,7 +246,8 @@ static void test_how_replies_look(void **state)
     reply.cached = true;
     reply.cache_number = 7;
     assert_printed(&reply, NO_NODE "\"level\":\"linearizable\",\"cached\":7," ERROR_END);
-    reply = (struct wire_reply){.id = {"1", 1}, .method = OP_CACHE_BEGIN, .cache_ms = 3000};
+    reply =
+        (struct wire_reply){.id = BYTES_LITERAL("1"), .method = OP_CACHE_BEGIN, .cache_ms = 3000};
     assert_printed(&reply, "{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":{\"number\":0,"
                            "\"cache_ms\":3000}}");
 }
@@ -303,7 +305,7 @@ static void test_invalidations(void **state)
 static void test_how_invalidations_look(void **state)
 {
     (void)state;
-    const struct wire_text names[] = {{"/ls/c", 5}, {"/ls/c/\"q\"", 9}};
+    const struct bytes names[] = {BYTES_LITERAL("/ls/c"), BYTES_LITERAL("/ls/c/\"q\"")};
     struct wire_notification n = {.notice = WIRE_CACHE_INVALIDATE,
                                   .session = 0x0123456789abcdef,
                                   .number = 4,
@@ -327,12 +329,12 @@ static void test_an_invalidation_fits_into_a_line(void **state)
     (void)state;
     enum { LONGEST = 1069 };
     char *name = malloc(LONGEST);
-    struct wire_text *names = calloc(WIRE_INVALIDATE_MAX, sizeof *names);
+    struct bytes *names = calloc(WIRE_INVALIDATE_MAX, sizeof *names);
     assert_non_null(name);
     assert_non_null(names);
     memset(name, '"', LONGEST); /* Printed as two bytes each. */
     for (uint32_t i = 0; i < WIRE_INVALIDATE_MAX; i++) {
-        names[i] = wire_text_of(name, LONGEST);
+        names[i] = bytes_of(name, LONGEST);
     }
     struct wire_buffer b = {.data = NULL};
     struct wire_memory memory = {.root = NULL};
@@ -347,7 +349,7 @@ static void test_an_invalidation_fits_into_a_line(void **state)
         const size_t from = b.size;
         wire_print_notification(&b, &n);
         assert_false(b.failed);
-        const struct wire_text line = wire_text_of(b.data + from, b.size - from - 1);
+        const struct bytes line = bytes_of(b.data + from, b.size - from - 1);
         assert_true(line.size + 1 <= WIRE_LINE_MAX);
         assert_true(wire_parse_notification(&memory, line, &got, detail));
         assert_true(got.names_count == count || got.names_count == 0);

@@ -159,20 +159,20 @@ static void test_list_fits_into_a_line(void **state)
     enum { COUNT = 1000 };
     static char name[255];
     memset(name, '"', sizeof name);
-    struct wire_child *page = calloc(COUNT, sizeof *page);
+    struct lease_child *page = calloc(COUNT, sizeof *page);
     assert_non_null(page);
     for (size_t i = 0; i < COUNT; i++) {
-        page[i] = (struct wire_child){.name = wire_text_of(name, sizeof name),
-                                      .stat = {.kind = WIRE_DIRECTORY,
+        page[i] = (struct lease_child){.name = bytes_of(name, sizeof name),
+                                      .stat = {.kind = LEASE_DIRECTORY,
                                                .instance = WIRE_NUMBER_MAX,
-                                               .generation = WIRE_NUMBER_MAX,
+                                               .content_generation = WIRE_NUMBER_MAX,
                                                .lock_generation = WIRE_NUMBER_MAX,
                                                .acl_generation = WIRE_NUMBER_MAX,
                                                .revision = WIRE_NUMBER_MAX,
-                                               .modified_ms = WIRE_NUMBER_MAX,
+                                               .modified_wall_ms = WIRE_NUMBER_MAX,
                                                .children = WIRE_NUMBER_MAX}};
     }
-    const struct wire_reply sent = {.id = {"1", 1},
+    const struct wire_reply sent = {.id = BYTES_LITERAL("1"),
                                     .method = OP_NODE_LIST,
                                     .has_position = true,
                                     .children = page,
@@ -184,7 +184,7 @@ static void test_list_fits_into_a_line(void **state)
     assert_true(b.size - 7 <= WIRE_LINE_MAX);
     struct wire_reply got;
     char detail[WIRE_DETAIL_MAX];
-    assert_true(wire_parse_reply(&memory, OP_NODE_LIST, wire_text_of(b.data + 7, b.size - 8),
+    assert_true(wire_parse_reply(&memory, OP_NODE_LIST, bytes_of(b.data + 7, b.size - 8),
                                  &got, detail));
     assert_true(got.more);
     assert_true(got.children_count > COUNT / 2 && got.children_count < COUNT);
@@ -204,7 +204,7 @@ static void trip(struct wire_memory *memory, struct wire_buffer *b,
     wire_append(b, "before\n", 7);
     wire_print_reply(b, reply);
     assert_true(b->size - 7 <= WIRE_LINE_MAX);
-    assert_true(wire_parse_reply(memory, OP_LOCK_LIST, wire_text_of(b->data + 7, b->size - 8),
+    assert_true(wire_parse_reply(memory, OP_LOCK_LIST, bytes_of(b->data + 7, b->size - 8),
                                  ret_got, detail));
 }
 
@@ -217,9 +217,9 @@ static void test_a_page_that_is_too_long(void **state)
     memset(name, '\\', sizeof name);
     for (uint32_t i = 0; i < LOCKS; i++) {
         locks[i] =
-            (struct wire_lock){.name = wire_text_of(name, sizeof name), .instance = 5000 + i};
+            (struct wire_lock){.name = bytes_of(name, sizeof name), .instance = 5000 + i};
     }
-    struct wire_reply reply = {.id = {"1", 1},
+    struct wire_reply reply = {.id = BYTES_LITERAL("1"),
                                .method = OP_LOCK_LIST,
                                .has_position = true,
                                .locks = locks,
@@ -248,14 +248,14 @@ static void test_a_queue_that_is_too_long(void **state)
 {
     (void)state;
     enum { EACH = 3 };
-    static char label[WIRE_LABEL_MAX];
+    static char label[LEASE_LABEL_MAX];
     static struct wire_claim claims[CLAIMS];
     memset(label, '"', sizeof label);
     for (size_t i = 0; i < CLAIMS; i++) {
         claims[i] = (struct wire_claim){.held = true,
-                                        .mode = WIRE_EXCLUSIVE,
+                                        .mode = LEASE_EXCLUSIVE,
                                         .session = UINT64_MAX,
-                                        .label = wire_text_of(label, sizeof label),
+                                        .label = bytes_of(label, sizeof label),
                                         .handle = WIRE_NUMBER_MAX,
                                         .token = WIRE_NUMBER_MAX,
                                         .since_ms = WIRE_NUMBER_MAX};
@@ -263,9 +263,10 @@ static void test_a_queue_that_is_too_long(void **state)
     struct wire_lock locks[EACH];
     for (uint32_t i = 0; i < EACH; i++) {
         locks[i] = (struct wire_lock){
-            .name = {"n", 1}, .instance = 1 + i, .claims = claims, .claims_count = CLAIMS};
+            .name = BYTES_LITERAL("n"), .instance = 1 + i, .claims = claims,
+            .claims_count = CLAIMS};
     }
-    const struct wire_reply reply = {.id = {"1", 1},
+    const struct wire_reply reply = {.id = BYTES_LITERAL("1"),
                                      .method = OP_LOCK_LIST,
                                      .has_position = true,
                                      .locks = locks,
@@ -317,7 +318,7 @@ static void test_errors_say_how_to_continue(void **state)
         reply.id = text("1");
         wire_print_reply(&b, &reply);
         const size_t size = (size_t)snprintf(end, sizeof end, "\"retry\":%s}}}\n", rows[i].advice);
-        assert_text(wire_text_of(b.data + b.size - size, size), end);
+        assert_text(bytes_of(b.data + b.size - size, size), end);
         wire_buffer_free(&b);
     }
 }

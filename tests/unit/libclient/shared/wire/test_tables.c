@@ -42,11 +42,11 @@ static bool member_fits(const struct wire_field *field)
     case WIRE_FIELD_BOOL:
         return size == sizeof(bool);
     case WIRE_FIELD_ENUM:
-        return size == sizeof(enum wire_mode);
+        return size == sizeof(enum lease_mode);
     case WIRE_FIELD_TEXT:
     case WIRE_FIELD_BASE64:
     case WIRE_FIELD_CONTENT:
-        return size == sizeof(struct wire_text);
+        return size == sizeof(struct bytes);
     case WIRE_FIELD_OBJECT:
     case WIRE_FIELD_INLINE:
         return size == 0 ||

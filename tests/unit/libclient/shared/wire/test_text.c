@@ -18,12 +18,12 @@ static void test_base64_all_lengths(void **state)
             bytes[i] = (char)rng_next(&rng);
         }
         b.size = 0;
-        wire_put_base64(&b, wire_text_of(bytes, size));
+        wire_put_base64(&b, bytes_of(bytes, size));
         assert_int_equal(b.size, 2 + (size + 2) / 3 * 4);
         size_t back_size = 0;
         assert_true(wire_base64_bound(b.size - 2) <= sizeof back);
-        assert_true(wire_base64_decode(wire_text_of(b.data + 1, b.size - 2), back, &back_size));
-        assert_true(same(wire_text_of(back, back_size), wire_text_of(bytes, size)));
+        assert_true(wire_base64_decode(bytes_of(b.data + 1, b.size - 2), back, &back_size));
+        assert_true(same(bytes_of(back, back_size), bytes_of(bytes, size)));
     }
     wire_buffer_free(&b);
 }
@@ -48,44 +48,44 @@ static void test_base64_is_strict(void **state)
         const bool ok = wire_base64_decode(text(table[i].text), bytes, &size);
         assert_int_equal(ok, table[i].bytes != NULL);
         if (ok) {
-            assert_text(wire_text_of(bytes, size), table[i].bytes);
+            assert_text(bytes_of(bytes, size), table[i].bytes);
         }
     }
     /* The bytes after the text are valid base64, but must not be read. */
     char bytes[16];
     size_t size = 0;
-    assert_false(wire_base64_decode(wire_text_of("Zm9vYmFy", 7), bytes, &size));
+    assert_false(wire_base64_decode(bytes_of("Zm9vYmFy", 7), bytes, &size));
 }
 
 static void test_what_is_text(void **state)
 {
     (void)state;
     static const struct {
-        struct wire_text bytes;
+        struct bytes bytes;
         bool is;
     } table[] = {
-        {{"", 0}, true},
-        {{"plain text, and enough of it \"\\", 31}, true},
-        {{"a\tb\r\n", 5}, true},
-        {{"\xc3\xa9\xe2\x82\xac\xf0\x9f\x94\x92", 9}, true},
-        {{"\xc2\xa0", 2}, true},
-        {{"\xf4\x8f\xbf\xbf", 4}, true},
-        {{"12345678\0", 9}, false},
-        {{"12345678\x1b[0m", 12}, false},
-        {{"1234567\x7f", 8}, false},
-        {{"\xc2\x80", 2}, false},
-        {{"\xc2\x9f", 2}, false},
-        {{"\xc0\xaf", 2}, false},
-        {{"\xc1\xbf", 2}, false},
-        {{"\xe0\x9f\xbf", 3}, false},
-        {{"\xed\xa0\x80", 3}, false},
-        {{"\xf0\x8f\xbf\xbf", 4}, false},
-        {{"\xf4\x90\x80\x80", 4}, false},
-        {{"\xf5\x80\x80\x80", 4}, false},
-        {{"\xe2\x82", 2}, false},
-        {{"\xe2\x82 ", 3}, false},
-        {{"\x80", 1}, false},
-        {{"\xff", 1}, false},
+        {BYTES_LITERAL(""), true},
+        {BYTES_LITERAL("plain text, and enough of it \"\\"), true},
+        {BYTES_LITERAL("a\tb\r\n"), true},
+        {BYTES_LITERAL("\xc3\xa9\xe2\x82\xac\xf0\x9f\x94\x92"), true},
+        {BYTES_LITERAL("\xc2\xa0"), true},
+        {BYTES_LITERAL("\xf4\x8f\xbf\xbf"), true},
+        {BYTES_LITERAL("12345678\0"), false},
+        {BYTES_LITERAL("12345678\x1b[0m"), false},
+        {BYTES_LITERAL("1234567\x7f"), false},
+        {BYTES_LITERAL("\xc2\x80"), false},
+        {BYTES_LITERAL("\xc2\x9f"), false},
+        {BYTES_LITERAL("\xc0\xaf"), false},
+        {BYTES_LITERAL("\xc1\xbf"), false},
+        {BYTES_LITERAL("\xe0\x9f\xbf"), false},
+        {BYTES_LITERAL("\xed\xa0\x80"), false},
+        {BYTES_LITERAL("\xf0\x8f\xbf\xbf"), false},
+        {BYTES_LITERAL("\xf4\x90\x80\x80"), false},
+        {BYTES_LITERAL("\xf5\x80\x80\x80"), false},
+        {BYTES_LITERAL("\xe2\x82"), false},
+        {BYTES_LITERAL("\xe2\x82 "), false},
+        {BYTES_LITERAL("\x80"), false},
+        {BYTES_LITERAL("\xff"), false},
     };
     for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
         if (wire_is_text(table[i].bytes) != table[i].is) {
@@ -109,13 +109,13 @@ static void test_escapes(void **state)
             WIRE_PUT(
                 &b,
                 "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"node.get\",\"params\":{\"name\":");
-            wire_put_string(&b, wire_text_of(name, sizeof name));
+            wire_put_string(&b, bytes_of(name, sizeof name));
             WIRE_PUT(&b, "}}");
             struct wire_request got;
             struct wire_refusal refusal;
             assert_true(
-                wire_parse_request(&memory, wire_text_of(b.data, b.size), &got, &refusal));
-            assert_true(same(got.name, wire_text_of(name, sizeof name)));
+                wire_parse_request(&memory, bytes_of(b.data, b.size), &got, &refusal));
+            assert_true(same(got.name, bytes_of(name, sizeof name)));
         }
     }
     wire_buffer_free(&b);
@@ -133,7 +133,7 @@ static void test_numbers(void **state)
     for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
         b.size = 0;
         wire_put_number(&b, table[i].number);
-        assert_text(wire_text_of(b.data, b.size), table[i].text);
+        assert_text(bytes_of(b.data, b.size), table[i].text);
     }
     wire_buffer_free(&b);
 }
@@ -151,7 +151,7 @@ static void test_numbers_around_powers(void **state)
                 snprintf(expected, sizeof expected, "%llu", (unsigned long long)number);
                 b.size = 0;
                 wire_put_number(&b, number);
-                assert_text(wire_text_of(b.data, b.size), expected);
+                assert_text(bytes_of(b.data, b.size), expected);
             }
             last = power;
         }
@@ -171,7 +171,7 @@ static void test_a_printed_string_is_always_utf8(void **state)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct wire_buffer b = {.data = NULL};
         wire_put_string(&b, wire_word(rows[i][0]));
-        assert_true(same(wire_text_of(b.data, b.size), wire_word(rows[i][1])));
+        assert_true(same(bytes_of(b.data, b.size), wire_word(rows[i][1])));
         wire_buffer_free(&b);
     }
 }

@@ -11,17 +11,17 @@ static struct wire_request with_defaults(const struct wire_request *request)
 {
     struct wire_request r = *request;
     if (r.method != OP_NODE_PUT && r.method != OP_NODE_DELETE && r.method != OP_NODE_SET_ACL) {
-        r.if_generation = WIRE_ANY;
-        r.if_instance = r.if_instance == 0 ? WIRE_ANY : r.if_instance;
+        r.if_generation = LEASE_ANY;
+        r.if_instance = r.if_instance == 0 ? LEASE_ANY : r.if_instance;
     }
     if (r.method != OP_LOCK_ACQUIRE) {
         r.wait_ms = WIRE_FOR_EVER;
     }
-    if (r.mode == WIRE_MODE_NONE) {
-        r.mode = WIRE_EXCLUSIVE;
+    if (r.mode == LEASE_MODE_NONE) {
+        r.mode = LEASE_EXCLUSIVE;
     }
     if (!r.sets_quota) {
-        r.quota_nodes = r.quota_bytes = WIRE_ANY;
+        r.quota_nodes = r.quota_bytes = LEASE_ANY;
     }
     return r;
 }
@@ -71,10 +71,10 @@ static void assert_read_equal(const struct wire_request *a, const struct wire_re
     assert_int_equal(a->cache_number, b->cache_number);
 }
 
-static void assert_guard_equal(const struct wire_guard *a, const struct wire_guard *b)
+static void assert_guard_equal(const struct lease_guard *a, const struct lease_guard *b)
 {
-    assert_int_equal(a->name.data != NULL, b->name.data != NULL);
-    assert_true(same(a->name, b->name));
+    assert_int_equal(a->path.data != NULL, b->path.data != NULL);
+    assert_true(same(a->path, b->path));
     assert_int_equal(a->mode, b->mode);
     assert_int_equal(a->token, b->token);
 }
@@ -92,7 +92,7 @@ static void assert_operation_equal(const struct wire_request *a, const struct wi
     assert_guard_equal(&a->guard, &b->guard);
     assert_true(a->ttl_ms == b->ttl_ms);
     assert_int_equal(a->sequential, b->sequential);
-    for (unsigned i = 0; i < WIRE_RIGHTS; i++) {
+    for (unsigned i = 0; i < LEASE_RIGHTS; i++) {
         assert_int_equal(a->acl[i].data != NULL, b->acl[i].data != NULL);
         assert_true(same(a->acl[i], b->acl[i]));
     }
@@ -103,7 +103,7 @@ static void assert_txn_equal(const struct wire_request *a, const struct wire_req
     assert_int_equal(a->conditions_count, b->conditions_count);
     for (uint32_t i = 0; i < a->conditions_count; i++) {
         assert_int_equal(a->conditions[i].test, b->conditions[i].test);
-        assert_true(same(a->conditions[i].name, b->conditions[i].name));
+        assert_true(same(a->conditions[i].path, b->conditions[i].path));
         assert_int_equal(a->conditions[i].number, b->conditions[i].number);
         assert_true(same(a->conditions[i].content, b->conditions[i].content));
         assert_guard_equal(&a->conditions[i].guard, &b->conditions[i].guard);
@@ -183,7 +183,7 @@ static void test_requests_mutated(void **state)
         wire_append(&b, "    ", 4); /* Room to grow. */
         size_t size = b.size - 5;
         mutate(&rng, b.data, &size);
-        if (wire_parse_request(&memory, wire_text_of(b.data, size), &got, &refusal)) {
+        if (wire_parse_request(&memory, bytes_of(b.data, size), &got, &refusal)) {
             accepted++;
             again.size = 0;
             wire_print_request(&again, &got);

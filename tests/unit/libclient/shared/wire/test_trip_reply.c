@@ -6,16 +6,16 @@
 #include "tests/unit/libclient/shared/wire/sample_replies.h"
 #include "tests/unit/libclient/shared/wire/support.h"
 
-static void assert_stat_equal(const struct wire_stat *a, const struct wire_stat *b)
+static void assert_stat_equal(const struct lease_stat *a, const struct lease_stat *b)
 {
     assert_int_equal(a->kind, b->kind);
     assert_int_equal(a->instance, b->instance);
-    assert_int_equal(a->generation, b->generation);
+    assert_int_equal(a->content_generation, b->content_generation);
     assert_int_equal(a->lock_generation, b->lock_generation);
     assert_int_equal(a->acl_generation, b->acl_generation);
     assert_int_equal(a->checksum, b->checksum);
     assert_int_equal(a->revision, b->revision);
-    assert_int_equal(a->modified_ms, b->modified_ms);
+    assert_int_equal(a->modified_wall_ms, b->modified_wall_ms);
     assert_int_equal(a->size, b->size);
     assert_int_equal(a->children, b->children);
     assert_int_equal(a->lock_token, b->lock_token);
@@ -252,7 +252,7 @@ static void assert_read_equal(const struct wire_reply *a, const struct wire_repl
     assert_int_equal(a->cache_number, b->cache_number);
     assert_int_equal(a->cache_ms, b->cache_ms);
     assert_int_equal(a->has_acl, b->has_acl);
-    for (unsigned i = 0; i < WIRE_RIGHTS; i++) {
+    for (unsigned i = 0; i < LEASE_RIGHTS; i++) {
         assert_true(same(a->acl[i], b->acl[i]));
     }
 }
@@ -364,7 +364,7 @@ static void test_replies_round_trip(void **state)
         }
         assert_reply_equal(&got, sent);
         if (sent->error != WIRE_OK) {
-            assert_text(got.message, sent->message.size > 0 ? sent->message.data
+            assert_text(got.message, sent->message.size > 0 ? sent->message.chars
                                                             : wire_error_text(sent->error));
         }
     }
@@ -381,12 +381,12 @@ static void test_replies_truncated(void **state)
     for (size_t i = 0; i < sizeof replies / sizeof replies[0]; i++) {
         b.size = 0;
         wire_print_reply(&b, &replies[i]);
-        const struct wire_text line = line_of(&b);
+        const struct bytes line = line_of(&b);
         for (size_t cut = 0; cut < line.size; cut++) {
             struct wire_reply got;
             char detail[WIRE_DETAIL_MAX] = "";
             assert_false(wire_parse_reply(&memory, replies[i].method,
-                                          wire_text_of(line.data, cut), &got, detail));
+                                          bytes_of(line.chars, cut), &got, detail));
             assert_true(detail[0] != 0);
         }
     }
@@ -414,7 +414,7 @@ static void test_replies_mutated(void **state)
         wire_append(&b, "    ", 4); /* Room to grow. */
         size_t size = b.size - 5;
         mutate(&rng, b.data, &size);
-        if (wire_parse_reply(&memory, method, wire_text_of(b.data, size), &got, detail)) {
+        if (wire_parse_reply(&memory, method, bytes_of(b.data, size), &got, detail)) {
             accepted++;
             again.size = 0;
             wire_print_reply(&again, &got);

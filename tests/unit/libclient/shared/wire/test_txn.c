@@ -234,7 +234,7 @@ static const char *reason_of(uint32_t conditions, uint32_t then, uint32_t otherw
     put_list(&b, "else", operation, otherwise);
     wire_append(&b, "}}", 2);
     const bool ok =
-        wire_parse_request(&memory, wire_text_of(b.data, b.size), &request, &refusal);
+        wire_parse_request(&memory, bytes_of(b.data, b.size), &request, &refusal);
     if (ok) {
         assert_int_equal(request.conditions_count, conditions);
         assert_int_equal(request.then_count, then);
@@ -249,7 +249,7 @@ static void test_long_lists(void **state)
 {
     (void)state;
     assert_string_equal(reason_of(40, 44, 44, GET), "");
-    assert_string_equal(reason_of(0, WIRE_TXN_MAX, 0, GET), "");
+    assert_string_equal(reason_of(0, LEASE_TXN_MAX, 0, GET), "");
     assert_string_equal(reason_of(40, 44, 45, GET),
                         "a transaction has at most 128 conditions and operations, not 129");
     /* No element is looked at. */
@@ -293,33 +293,33 @@ static void test_longest_result(void **state)
         content[i] = worst[i % 5];
     }
     memset(name, '"', sizeof name);
-    struct wire_result results[WIRE_TXN_MAX];
-    for (size_t i = 0; i < WIRE_TXN_MAX; i++) {
+    struct wire_result results[LEASE_TXN_MAX];
+    for (size_t i = 0; i < LEASE_TXN_MAX; i++) {
         results[i] = (struct wire_result){
             .has_stat = true,
-            .stat = {.kind = WIRE_DIRECTORY,
+            .stat = {.kind = LEASE_DIRECTORY,
                      .instance = WIRE_NUMBER_MAX,
-                     .generation = WIRE_NUMBER_MAX,
+                     .content_generation = WIRE_NUMBER_MAX,
                      .lock_generation = WIRE_NUMBER_MAX,
                      .acl_generation = WIRE_NUMBER_MAX,
                      .revision = WIRE_NUMBER_MAX,
-                     .modified_ms = WIRE_NUMBER_MAX,
+                     .modified_wall_ms = WIRE_NUMBER_MAX,
                      .size = WIRE_NUMBER_MAX,
                      .children = WIRE_NUMBER_MAX,
                      .lock_token = WIRE_NUMBER_MAX,
                      .ephemeral = true},
             .created = true,
-            .name = wire_text_of(name, sizeof name),
+            .name = bytes_of(name, sizeof name),
         };
     }
     results[0].has_content = true;
-    results[0].content = wire_text_of(content, CONTENT);
+    results[0].content = bytes_of(content, CONTENT);
     const struct wire_reply reply = {.id = text("1"),
                                      .method = OP_NODE_TXN,
                                      .has_position = true,
                                      .succeeded = true,
                                      .results = results,
-                                     .results_count = WIRE_TXN_MAX};
+                                     .results_count = LEASE_TXN_MAX};
     struct wire_buffer b = {.data = NULL};
     struct wire_memory memory = {.root = NULL};
     struct wire_reply got;

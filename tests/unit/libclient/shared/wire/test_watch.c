@@ -101,8 +101,8 @@ static void test_defaults(void **state)
     assert_int_equal(r.watches_count, 1);
     assert_int_equal(r.watches[0].scope, WIRE_SCOPE_NODE);
     assert_int_equal(r.watches[0].watched, WIRE_WATCHED_ALL);
-    assert_true(r.watches[0].from == WIRE_ANY);
-    assert_true(r.watches[0].if_instance == WIRE_ANY);
+    assert_true(r.watches[0].from == LEASE_ANY);
+    assert_true(r.watches[0].if_instance == LEASE_ANY);
     assert_false(r.watches[0].content);
     assert_false(r.watches[0].old);
     wire_memory_free(&memory);
@@ -117,15 +117,15 @@ static void test_largest_list(void **state)
     assert_non_null(watches);
     for (uint32_t i = 0; i <= COUNT; i++) {
         watches[i] = (struct wire_watch){.watch = COUNT + 1 - i,
-                                         .name = {"/ls/local/n", 11},
+                                         .name = BYTES_LITERAL("/ls/local/n"),
                                          .scope = WIRE_SCOPE_CHILDREN,
                                          .watched = 1U << i % 6,
                                          .from = i,
-                                         .if_instance = WIRE_ANY,
+                                         .if_instance = LEASE_ANY,
                                          .content = i % 2 == 0,
                                          .old = i % 3 == 0};
     }
-    const struct wire_request sent = {.id = {"\"page\"", 6},
+    const struct wire_request sent = {.id = BYTES_LITERAL("\"page\""),
                                       .method = OP_WATCH_ADD,
                                       .watches = watches,
                                       .watches_count = COUNT};
@@ -147,7 +147,7 @@ static void test_largest_list(void **state)
     /* Insert one more as text, because wire_print_request() would not print it. */
     b.size -= 4;
     WIRE_PUT(&b, ",{\"watch\":5000,\"name\":\"n\"}]}}");
-    assert_false(wire_parse_request(&memory, wire_text_of(b.data, b.size), &got, &refusal));
+    assert_false(wire_parse_request(&memory, bytes_of(b.data, b.size), &got, &refusal));
     assert_non_null(strstr(refusal.detail, "1 to 1000"));
     wire_buffer_free(&b);
     wire_memory_free(&memory);
@@ -225,12 +225,12 @@ static void test_notifications_truncated(void **state)
     for (size_t i = 0; i < NOTIFICATIONS; i++) {
         b.size = 0;
         wire_print_notification(&b, &notifications[i]);
-        const struct wire_text line = line_of(&b);
+        const struct bytes line = line_of(&b);
         for (size_t cut = 0; cut < line.size; cut++) {
             struct wire_notification got;
             char detail[WIRE_DETAIL_MAX] = "";
             assert_false(
-                wire_parse_notification(&memory, wire_text_of(line.data, cut), &got, detail));
+                wire_parse_notification(&memory, bytes_of(line.chars, cut), &got, detail));
             assert_true(detail[0] != 0);
         }
     }
@@ -255,7 +255,7 @@ static void test_notifications_mutated(void **state)
         wire_append(&b, "    ", 4); /* Room to grow. */
         size_t size = b.size - 5;
         mutate(&rng, b.data, &size);
-        if (wire_parse_notification(&memory, wire_text_of(b.data, size), &got, detail) &&
+        if (wire_parse_notification(&memory, bytes_of(b.data, size), &got, detail) &&
             got.notice != WIRE_NO_NOTICE) {
             accepted++;
             again.size = 0;

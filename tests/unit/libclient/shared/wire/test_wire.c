@@ -203,7 +203,7 @@ static void test_conformance(void **state)
     wire_memory_free(&memory);
 }
 
-static enum wire_error error_of(struct wire_text line)
+static enum wire_error error_of(struct bytes line)
 {
     struct wire_memory memory = {.root = NULL};
     struct wire_request request;
@@ -226,7 +226,7 @@ static enum wire_error error_of_depth(size_t levels, char open, char close)
     memset(line + at + levels, close, levels);
     at += 2 * levels;
     memcpy(line + at, "}}", 2);
-    const enum wire_error error = error_of(wire_text_of(line, at + 2));
+    const enum wire_error error = error_of(bytes_of(line, at + 2));
     free(line);
     return error;
 }
@@ -253,8 +253,8 @@ static void test_limits_of_size(void **state)
     memset(line, 'a', WIRE_LINE_MAX);
     memcpy(line, head, sizeof head - 1);
     memcpy(line + WIRE_LINE_MAX - 4, "\"}}", 3);
-    assert_int_equal(error_of(wire_text_of(line, WIRE_LINE_MAX - 1)), WIRE_OK);
-    assert_int_equal(error_of(wire_text_of(line, WIRE_LINE_MAX)), WIRE_TOO_LARGE);
+    assert_int_equal(error_of(bytes_of(line, WIRE_LINE_MAX - 1)), WIRE_OK);
+    assert_int_equal(error_of(bytes_of(line, WIRE_LINE_MAX)), WIRE_TOO_LARGE);
 
     /* The longest id, and one more. */
     for (size_t size = WIRE_ID_MAX; size <= WIRE_ID_MAX + 1; size++) {
@@ -262,7 +262,7 @@ static void test_limits_of_size(void **state)
             snprintf(line, WIRE_LINE_MAX,
                      "{\"jsonrpc\":\"2.0\",\"method\":\"cell.status\",\"id\":\"%0*d\"}",
                      (int)size - 2, 7);
-        assert_int_equal(error_of(wire_text_of(line, (size_t)n)),
+        assert_int_equal(error_of(bytes_of(line, (size_t)n)),
                          size == WIRE_ID_MAX ? WIRE_OK : WIRE_INVALID_REQUEST);
     }
 
@@ -277,7 +277,7 @@ static void test_limits_of_size(void **state)
     struct wire_memory memory = {.root = NULL};
     struct wire_request request;
     struct wire_refusal refusal;
-    assert_false(wire_parse_request(&memory, wire_text_of(line, at + 2), &request, &refusal));
+    assert_false(wire_parse_request(&memory, bytes_of(line, at + 2), &request, &refusal));
     assert_int_equal(refusal.error, WIRE_METHOD_NOT_FOUND);
     assert_true(wire_is_text(text(refusal.detail)));
     wire_memory_free(&memory);
@@ -288,16 +288,16 @@ static void test_byte_0(void **state)
 {
     (void)state;
     char line[] = GET("{\"name\":\"a\"}") " ";
-    assert_int_equal(error_of(wire_text_of(line, sizeof line - 1)), WIRE_OK);
-    assert_int_equal(error_of(wire_text_of(line, sizeof line)), WIRE_PARSE_ERROR);
+    assert_int_equal(error_of(bytes_of(line, sizeof line - 1)), WIRE_OK);
+    assert_int_equal(error_of(bytes_of(line, sizeof line)), WIRE_PARSE_ERROR);
     line[5] = 0;
-    assert_int_equal(error_of(wire_text_of(line, sizeof line - 1)), WIRE_PARSE_ERROR);
+    assert_int_equal(error_of(bytes_of(line, sizeof line - 1)), WIRE_PARSE_ERROR);
 }
 
 /* ------------------------------------------------------------ hostile lines */
 
 /* Any line must be a valid request, or give a refusal that can be printed as a reply. */
-static bool parse_any(struct wire_memory *memory, struct wire_text line)
+static bool parse_any(struct wire_memory *memory, struct bytes line)
 {
     struct wire_request request;
     struct wire_refusal refusal;
@@ -351,7 +351,7 @@ static void test_truncated_at_every_byte(void **state)
             assert_non_null(copy);
             char *line = copy + 1;
             memcpy(line, valid[i], cut);
-            assert_int_equal(parse_any(&memory, wire_text_of(line, cut)), cut == size);
+            assert_int_equal(parse_any(&memory, bytes_of(line, cut)), cut == size);
             free(copy);
         }
     }
@@ -373,11 +373,11 @@ static void test_mutations(void **state)
         char *copy = malloc(size + 1);
         assert_non_null(copy);
         memcpy(copy + 1, line, size);
-        accepted += parse_any(&memory, wire_text_of(copy + 1, size));
+        accepted += parse_any(&memory, bytes_of(copy + 1, size));
         /* A request is never a valid reply. */
         struct wire_reply reply;
         char detail[WIRE_DETAIL_MAX];
-        assert_false(wire_parse_reply(&memory, OP_NODE_GET, wire_text_of(copy + 1, size),
+        assert_false(wire_parse_reply(&memory, OP_NODE_GET, bytes_of(copy + 1, size),
                                       &reply, detail));
         free(copy);
     }
