@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #include "paxos/base/bytes.h"
+#include "paxos/base/cursor.h"
 
 #define PAXOS_MUST_USE __attribute__((warn_unused_result))
 
@@ -34,7 +35,6 @@ enum {
     /* Bytes of entry data in one message, beyond its first entry. */
     PAXOS_MESSAGE_BYTES = 1024 * 1024 + 64 * 1024,
     PAXOS_PARTS_MAX = 64,  /* Messages that one promise may be split into. */
-    PAXOS_CURSOR_MAX = 32, /* Bytes of a position in a snapshot. */
     /* Bytes of a piece of a snapshot, beyond its first row.  PAXOS_VALUE_MAX limits
      * the whole piece. */
     PAXOS_PART_BYTES = 256 * 1024,
@@ -185,12 +185,6 @@ struct paxos_peers {
 };
 
 /* ---------------------------------------------------------------- snapshots */
-
-/* A position in a snapshot.  Only the state machine interprets it. */
-struct paxos_cursor {
-    uint8_t size; /* 0: the start. */
-    uint8_t bytes[PAXOS_CURSOR_MAX];
-};
 
 /* A piece of the state machine's state as of one slot.  Only the state machine interprets
  * `position` and `digest`. */

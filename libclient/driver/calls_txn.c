@@ -347,12 +347,12 @@ static enum lockd_rc translate(struct lockd_client *client, const struct sized_a
     struct lease_condition *condition = (struct lease_condition *)(operation + operations);
     t->memory = operation;
     t->request = client_request(OP_NODE_TXN, /* name= */ NULL);
-    t->request.conditions = condition;
-    t->request.conditions_count = (uint32_t)conditions->count;
-    t->request.then = operation;
-    t->request.then_count = (uint32_t)then->count;
-    t->request.otherwise = operation + then->count;
-    t->request.otherwise_count = (uint32_t)otherwise->count;
+    t->request.txn.conditions = condition;
+    t->request.txn.conditions_count = (uint32_t)conditions->count;
+    t->request.txn.then = operation;
+    t->request.txn.then_count = (uint32_t)then->count;
+    t->request.txn.otherwise = operation + then->count;
+    t->request.txn.otherwise_count = (uint32_t)otherwise->count;
     enum lockd_rc rc = LOCKD_OK;
     for (size_t i = 0; i < conditions->count && rc == LOCKD_OK; i++) {
         rc = condition_of(client, array_at(conditions, i), &condition[i]);

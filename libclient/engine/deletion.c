@@ -163,8 +163,8 @@ bool deletions_join_group(struct lockd_session *s, struct lockd_session *cs)
 static struct wire_request *operations_of(struct call *c, uint32_t *ret_count)
 {
     const bool is_txn = c->request.method == OP_NODE_TXN;
-    *ret_count = is_txn ? c->request.then_count + c->request.otherwise_count : 1;
-    return is_txn ? (struct wire_request *)c->request.then : &c->request;
+    *ret_count = is_txn ? c->request.txn.then_count + c->request.txn.otherwise_count : 1;
+    return is_txn ? (struct wire_request *)c->request.txn.then : &c->request;
 }
 
 /* Whether the delete `op` may end the lock: it comes from the lock's owner, or its guard names
@@ -290,7 +290,7 @@ static bool is_refused_for_lock(struct call *c, const struct wire_reply *reply)
     const bool is_else =
         bytes_equal(reply->refused_part,
                     bytes_of("else", strlen("else")));
-    const uint64_t index = reply->refused_place + (is_else ? c->request.then_count : 0);
+    const uint64_t index = reply->refused_place + (is_else ? c->request.txn.then_count : 0);
     return reply->error == WIRE_STALE_HANDLE && index < count &&
            operations[index].method == OP_NODE_DELETE && c->deletion->names[index] == NULL;
 }
@@ -392,7 +392,7 @@ bool deletion_lingers(struct call *c, uint64_t now_ms, enum lockd_rc rc)
     bool has_names = false;
     for (uint32_t i = 0; i < count; i++) {
         const bool is_chosen =
-            c->request.method != OP_NODE_TXN || d->succeeded == (i < c->request.then_count);
+            c->request.method != OP_NODE_TXN || d->succeeded == (i < c->request.txn.then_count);
         if (d->names[i] != NULL &&
             (is_open || rc == LOCKD_E_UNKNOWN || (rc == LOCKD_OK && is_chosen))) {
             mark_deleted(d->names[i], /* certain= */ rc == LOCKD_OK);

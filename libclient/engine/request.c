@@ -26,13 +26,13 @@ enum {
 
 static uint32_t operations_count(const struct wire_request *r)
 {
-    return r->then_count + r->otherwise_count;
+    return r->txn.then_count + r->txn.otherwise_count;
 }
 
 /* Returns an operation of a transaction, counting through `then` and then `otherwise`. */
 static const struct wire_request *operation_at(const struct wire_request *r, uint32_t i)
 {
-    return i < r->then_count ? &r->then[i] : &r->otherwise[i - r->then_count];
+    return i < r->txn.then_count ? &r->txn.then[i] : &r->txn.otherwise[i - r->txn.then_count];
 }
 
 /* --------------------------------------------------------------------- copy */
@@ -53,8 +53,8 @@ size_t request_bytes(const struct wire_request *r)
     if (r->method != OP_NODE_TXN) {
         return size;
     }
-    for (uint32_t i = 0; i < r->conditions_count; i++) {
-        const struct lease_condition *c = &r->conditions[i];
+    for (uint32_t i = 0; i < r->txn.conditions_count; i++) {
+        const struct lease_condition *c = &r->txn.conditions[i];
         size += sizeof *c + c->path.size + c->content.size + c->guard.path.size;
     }
     for (uint32_t i = 0; i < operations_count(r); i++) {
@@ -89,10 +89,10 @@ static void copy_txn_elements(char **at, struct wire_request *r)
 {
     const uint32_t count = operations_count(r);
     struct lease_condition *conditions =
-        block_take(at, r->conditions_count * sizeof *conditions);
+        block_take(at, r->txn.conditions_count * sizeof *conditions);
     struct wire_request *operations = block_take(at, count * sizeof *operations);
-    for (uint32_t i = 0; i < r->conditions_count; i++) {
-        conditions[i] = r->conditions[i];
+    for (uint32_t i = 0; i < r->txn.conditions_count; i++) {
+        conditions[i] = r->txn.conditions[i];
         copy_text(at, &conditions[i].path);
         copy_text(at, &conditions[i].content);
         copy_text(at, &conditions[i].guard.path);
@@ -101,11 +101,11 @@ static void copy_txn_elements(char **at, struct wire_request *r)
         operations[i] = *operation_at(r, i);
         copy_texts(at, &operations[i]);
     }
-    r->home = (struct bytes){.chars = NULL}; /* The engine chooses these two. */
-    r->partners_count = 0;
-    r->conditions = conditions;
-    r->then = operations;
-    r->otherwise = operations + r->then_count;
+    r->txn.coordinating_name = (struct bytes){.chars = NULL}; /* The engine chooses these two. */
+    r->txn.partners_count = 0;
+    r->txn.conditions = conditions;
+    r->txn.then = operations;
+    r->txn.otherwise = operations + r->txn.then_count;
 }
 
 void request_copy(struct wire_request *ret_request, const struct wire_request *r, char *data)
@@ -177,8 +177,8 @@ static enum lockd_rc check_length(const struct wire_request *txn)
 static enum lockd_rc check_txn(const struct wire_request *txn)
 {
     enum lockd_rc rc = LOCKD_OK;
-    for (uint32_t i = 0; i < txn->conditions_count && rc == LOCKD_OK; i++) {
-        const struct lease_condition *c = &txn->conditions[i];
+    for (uint32_t i = 0; i < txn->txn.conditions_count && rc == LOCKD_OK; i++) {
+        const struct lease_condition *c = &txn->txn.conditions[i];
         if (!is_name(c->path) || !is_name(c->guard.path)) {
             rc = LOCKD_E_BAD_NAME;
         } else if (!content_fits(c->content.size)) {

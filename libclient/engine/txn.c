@@ -9,14 +9,14 @@
 static void on_committed(struct call *c, uint64_t now_ms, const struct wire_reply *reply)
 {
     const struct wire_request *r = &c->request;
-    const uint32_t expected = reply->succeeded ? r->then_count : r->otherwise_count;
+    const uint32_t expected = reply->succeeded ? r->txn.then_count : r->txn.otherwise_count;
     if (reply->results_count != expected) {
         call_reply_malformed(c, now_ms,
                              "the reply to node.txn lacks the result of an operation");
         return;
     }
     c->answer = answer_fill(c->answer, LOCKD_OK, reply);
-    const struct wire_request *operations = reply->succeeded ? r->then : r->otherwise;
+    const struct wire_request *operations = reply->succeeded ? r->txn.then : r->txn.otherwise;
     for (size_t i = 0; i < c->answer->public.results_count; i++) {
         struct lockd_answer *result = (struct lockd_answer *)c->answer->public.results[i];
         if (operations[i].method == OP_NODE_GET && !result->has_stat) {

@@ -330,13 +330,13 @@ static enum step write_differences(struct copier *k, uint64_t now_ms)
     }
     fill(k, t);
     struct wire_request txn = request_for(OP_NODE_TXN, /* name= */ NULL);
-    txn.then = t->operations;
-    txn.then_count = t->count;
+    txn.txn.then = t->operations;
+    txn.txn.then_count = t->count;
     if (t->count > 0) {
         fanout_send(&k->fanout, now_ms, k->target, &txn, 0, /* routed= */ false);
     }
     free(t);
-    return txn.then_count > 0 ? READ_COPIES : TEST_ORIGINALS;
+    return txn.txn.then_count > 0 ? READ_COPIES : TEST_ORIGINALS;
 }
 
 static void take_written(struct copier *k, const struct wire_reply *reply)
@@ -379,8 +379,8 @@ static void test_originals(struct copier *k, uint64_t now_ms)
         put.if_generation = change->generation;
         const struct wire_request twice[] = {put, put};
         struct wire_request txn = request_for(OP_NODE_TXN, /* name= */ NULL);
-        txn.then = twice;
-        txn.then_count = 2;
+        txn.txn.then = twice;
+        txn.txn.then_count = 2;
         fanout_send(&k->fanout, now_ms, k->task->origin, &txn, i, /* routed= */ false);
     }
 }

@@ -53,8 +53,8 @@ static const struct wire_request *executed(const struct wire_request *r,
         *ret_count = 1;
         return r;
     }
-    *ret_count = reply->succeeded ? r->then_count : r->otherwise_count;
-    return reply->succeeded ? r->then : r->otherwise;
+    *ret_count = reply->succeeded ? r->txn.then_count : r->txn.otherwise_count;
+    return reply->succeeded ? r->txn.then : r->txn.otherwise;
 }
 
 static bool changes_copied_node(const struct wire_request *r, const struct wire_reply *reply)

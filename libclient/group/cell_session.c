@@ -181,7 +181,7 @@ static bool may_delete_elsewhere(const struct list *calls)
 {
     for (struct list *at = calls->next; at != calls; at = at->next) {
         const struct call *c = LIST_ELEMENT(at, struct call, at);
-        if (c->deletion != NULL && c->request.partners_count > 0 && call_maybe_received(c)) {
+        if (c->deletion != NULL && c->request.txn.partners_count > 0 && call_maybe_received(c)) {
             return true;
         }
     }

@@ -32,13 +32,13 @@ struct bytes group_top_of(struct bytes name)
  * the path of the first operation.  A cell that doesn't store this path answers `moved`. */
 static struct bytes name_in_txn(const struct wire_request *r)
 {
-    if (r->home.size > 0) {
-        return r->home;
+    if (r->txn.coordinating_name.size > 0) {
+        return r->txn.coordinating_name;
     }
-    if (r->then_count > 0) {
-        return r->then[0].name;
+    if (r->txn.then_count > 0) {
+        return r->txn.then[0].name;
     }
-    return r->otherwise_count > 0 ? r->otherwise[0].name : r->name;
+    return r->txn.otherwise_count > 0 ? r->txn.otherwise[0].name : r->name;
 }
 
 struct bytes route_name(const struct call *c)
@@ -153,7 +153,7 @@ static bool must_stay(const struct call *c)
 static bool move_to_its_engine(struct call *c)
 {
     if (request_needs_twophase(&c->request)) {
-        c->request.home = twophase_call_coordinating_name(c);
+        c->request.txn.coordinating_name = twophase_call_coordinating_name(c);
     }
     struct engine *to = name_fifo_engine(c);
     to = to != NULL ? to : group_engine_of_name(c->engine, route_name(c));

@@ -100,7 +100,7 @@ bool twophase_call_try_next_coordinator(struct call *c)
     if (!request_next_top(&c->request, &at, &name)) {
         return false;
     }
-    c->request.home = name;
+    c->request.txn.coordinating_name = name;
     return true;
 }
 
@@ -125,13 +125,13 @@ static bool depend_on_session(const struct wire_request *operations, uint32_t co
 
 static bool needs_sessions(const struct wire_request *txn)
 {
-    for (uint32_t i = 0; i < txn->conditions_count; i++) {
-        if (is_own_lock(&txn->conditions[i].guard)) {
+    for (uint32_t i = 0; i < txn->txn.conditions_count; i++) {
+        if (is_own_lock(&txn->txn.conditions[i].guard)) {
             return true;
         }
     }
-    return depend_on_session(txn->then, txn->then_count) ||
-           depend_on_session(txn->otherwise, txn->otherwise_count);
+    return depend_on_session(txn->txn.then, txn->txn.then_count) ||
+           depend_on_session(txn->txn.otherwise, txn->txn.otherwise_count);
 }
 
 /* Adds the client's open sessions at other cells to a cross-cell transaction, if its participants
@@ -156,8 +156,8 @@ void twophase_call_add_sessions(struct call *c)
                 .secret = {.chars = cs->secret, .size = sizeof cs->secret}};
         }
     }
-    c->request.partners = partners;
-    c->request.partners_count = count;
+    c->request.txn.partners = partners;
+    c->request.txn.partners_count = count;
     if (!c->maybe_executed || c->opened_count == 0) {
         c->opened_count = program_session(c->session)->group_session.opened_count;
     }
@@ -336,8 +336,8 @@ void twophase_call_wrap(struct call *c)
     call_acknowledge(c);
     *c->wrapped = c->request;
     c->request = request_for(OP_NODE_TXN, /* name= */ NULL);
-    c->request.then = c->wrapped;
-    c->request.then_count = 1;
+    c->request.txn.then = c->wrapped;
+    c->request.txn.then_count = 1;
     c->kind = &wrapped_write;
 }
 

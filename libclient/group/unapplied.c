@@ -261,8 +261,8 @@ void unapplied_note(const struct call *c, uint64_t now_ms,
         note(c, now_ms, operations[i].method == OP_NODE_GET ? NULL : group_session_of(c),
              written_name(&operations[i]));
     }
-    for (uint32_t i = 0; i < c->request.conditions_count; i++) {
-        note(c, now_ms, /* session= */ NULL, c->request.conditions[i].path);
+    for (uint32_t i = 0; i < c->request.txn.conditions_count; i++) {
+        note(c, now_ms, /* session= */ NULL, c->request.txn.conditions[i].path);
     }
 }
 

@@ -152,8 +152,8 @@ void audit_print_guard(struct wire_buffer *b, const char *cell, const struct lea
 
 static void print_quota(struct wire_buffer *b, const struct wire_request *request)
 {
-    if (request->principal.size > 0) {
-        PUT_STRING(b, "owner", request->principal);
+    if (request->owner.size > 0) {
+        PUT_STRING(b, "owner", request->owner);
     }
     if (request->quota_nodes != LEASE_ANY) {
         PUT_NUMBER(b, "nodes", request->quota_nodes);
@@ -247,7 +247,7 @@ void audit_print_details(struct wire_buffer *b, const char *cell,
     } else if (request->method == OP_ZNODE_ORDER || request->method == OP_ZNODE_QUERY) {
         print_znode_order(b, request);
     } else if (request->method == OP_SESSION_END) {
-        print_session(b, request->subject);
+        print_session(b, request->target_session);
     } else if (request->method == OP_SESSION_BIND && request->cell != 0) {
         WIRE_PUT(b, ",\"cell\":");
         wire_put_hex(b, request->cell);

@@ -194,12 +194,12 @@ bool access_lock(const struct service *s, uint32_t principal, struct bytes path)
 /* ---------------------------------------------------------------- revocations */
 
 bool access_may_revoke(const struct service *s, struct bytes principal,
-                       const struct service_request *write)
+                       const struct wire_request *write)
 {
     struct bytes path, content;
     struct lease_stat stat;
     /* Without the right to write, the kind of refusal would tell a client about the content. */
-    if (write->op != OP_NODE_PUT || !name_path(s, write->name, /* prefix= */ false, &path) ||
+    if (write->method != OP_NODE_PUT || !name_path(s, write->name, /* prefix= */ false, &path) ||
         !lease_is_at_or_below(path, bytes_of("acl", 3)) ||
         lease_get(s->state, path, &stat, &content) != LEASE_OK || stat.kind != LEASE_FILE ||
         lease_check_right(s->state, path, principal, LEASE_WRITE) != LEASE_OK) {
@@ -256,7 +256,8 @@ bool access_listed(struct service *s, uint32_t principal, struct bytes acl)
 
 struct service_viewer service_viewer(struct service *s, struct bytes principal, bool identified)
 {
-    const struct service_request request = {.principal = principal, .identified = identified};
+    const struct wire_request request =
+        {.caller.principal = principal, .caller.identified = identified};
     return (struct service_viewer){.s = s,
                                    .principal = access_principal(s, principal),
                                    .is_operator = is_operator(s, &request)};

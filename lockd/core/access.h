@@ -43,6 +43,6 @@ void access_free(struct service *s);
 /* Whether a write, alone or in a transaction, may be a revocation, which no shortage forbids.  It
  * must replace a file in acl/, and may lengthen that file only a little, by dropping an entry. */
 bool access_may_revoke(const struct service *s, struct bytes principal,
-                       const struct service_request *write);
+                       const struct wire_request *write);
 
 #endif

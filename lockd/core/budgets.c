@@ -130,13 +130,14 @@ bool budgets_admit_session(struct service *s, const struct lease_command *open, 
     return shares_admit(&request);
 }
 
-void budgets_open_session(struct service *s, const struct service_request *request,
+void budgets_open_session(struct service *s, const struct wire_request *request,
                           const struct lease_command *open)
 {
-    if (!budgets_admit_session(s, open, request->identified)) {
+    if (!budgets_admit_session(s, open, request->caller.identified)) {
         /* The same final error as from the state machine. */
         exceeded_set(s,
-                     reply_from_state(s, request->client, request->tag, request->op, LEASE_LIMIT),
+                     reply_from_state(s, request->caller.client, request->caller.tag,
+                                      request->method, LEASE_LIMIT),
                      service_has_no_right(s, open->principal) ? SERVICE_LIMIT_NO_RIGHT
                                                               : SERVICE_LIMIT_SESSION_SHARE,
                      s->config.limits.sessions);

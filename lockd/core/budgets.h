@@ -62,7 +62,7 @@ bool service_has_no_right(struct service *s, struct bytes principal);
 /* ----------------------------------------------------- within the service */
 
 /* Queues a native client's SESSION_OPEN, or refuses the request. */
-void budgets_open_session(struct service *s, const struct service_request *request,
+void budgets_open_session(struct service *s, const struct wire_request *request,
                           const struct lease_command *open);
 
 /* May this SESSION_OPEN be queued?  Call budgets_session_queued() if it was, and

@@ -94,10 +94,10 @@ static bool is_missing(const struct service *s, struct bytes path)
 
 /* Will the log only send the client to another cell of the group?  A full cell must do that
  * too, or its clients would never find the names that were moved away from it. */
-static bool is_elsewhere(const struct service *s, const struct service_request *request,
+static bool is_elsewhere(const struct service *s, const struct wire_request *request,
                          struct bytes path)
 {
-    if (request->op == OP_NODE_TXN && !txn_first_path(s, request->txn, &path)) {
+    if (request->method == OP_NODE_TXN && !txn_first_path(s, &request->txn, &path)) {
         return false;
     }
     return !group_serves(s, path);
@@ -105,23 +105,23 @@ static bool is_elsewhere(const struct service *s, const struct service_request *
 
 /* Which shortages forbid the request?  None forbids one that frees space or takes a right away, or
  * that clients need to keep their sessions, locks and open nodes. */
-static unsigned forbidden_by(const struct service *s, const struct service_request *request,
+static unsigned forbidden_by(const struct service *s, const struct wire_request *request,
                              struct bytes path)
 {
-    const bool creates = request->op == OP_NODE_OPEN ? request->kind != 0 : request->create;
-    if (access_may_revoke(s, request->principal, request)) {
+    const bool creates = request->method == OP_NODE_OPEN ? request->kind != 0 : request->create;
+    if (access_may_revoke(s, request->caller.principal, request)) {
         return 0;
     }
-    if (operation_is(request->op, OP_GROWS) || request->replace ||
-        (request->op == OP_NODE_TXN && txn_grows(s, request)) ||
-        (creates && operation_is(request->op, OP_MAY_GROW) && is_missing(s, path))) {
+    if (operation_is(request->method, OP_GROWS) || request->replace ||
+        (request->method == OP_NODE_TXN && txn_grows(s, request)) ||
+        (creates && operation_is(request->method, OP_MAY_GROW) && is_missing(s, path))) {
         return is_elsewhere(s, request, path) ? 0 : PAXOS_DISK_LOW | PAXOS_MEMORY_LOW;
     }
-    if ((request->op == OP_GROUP_ORDER && order_grows(s, request->order)) ||
-        (request->op == OP_ZNODE_ORDER && znode_order_grows(request->order))) {
+    if ((request->method == OP_GROUP_ORDER && order_grows(s, request->content)) ||
+        (request->method == OP_ZNODE_ORDER && znode_order_grows(request->content))) {
         return PAXOS_DISK_LOW | PAXOS_MEMORY_LOW;
     }
-    return operation_is(request->op, OP_NEEDS_RESERVE)
+    return operation_is(request->method, OP_NEEDS_RESERVE)
                ? PAXOS_DISK_CRITICAL | PAXOS_MEMORY_CRITICAL
                : 0;
 }
@@ -159,17 +159,17 @@ static uint64_t excessive_delay_ms(struct service *s, uint64_t client)
     return delay_ms;
 }
 
-static bool has_impossible_ttl(const struct service_request *request)
+static bool has_impossible_ttl(const struct wire_request *request)
 {
     return request->ttl_ms != 0 && request->ttl_ms != LEASE_TTL_NONE &&
            (request->ttl_ms < LEASE_TTL_MS_MIN || request->ttl_ms > LEASE_TTL_MS_MAX);
 }
 
-bool commands_too_large(const struct service_request *request)
+bool commands_too_large(const struct wire_request *request)
 {
     return has_impossible_ttl(request) ||
-           (request->content.size > LEASE_CONTENT_MAX && request->op != OP_GROUP_ORDER) ||
-           request->principal.size > LEASE_PRINCIPAL_MAX ||
+           (request->content.size > LEASE_CONTENT_MAX && request->method != OP_GROUP_ORDER) ||
+           request->caller.principal.size > LEASE_PRINCIPAL_MAX ||
            request->label.size > LEASE_LABEL_MAX || request->secret.size > LEASE_SECRET_MAX ||
            request->acks_count > LEASE_ACK_RANGES_MAX ||
            request->delay_ms > LEASE_DELAY_MS_MAX ||
@@ -180,7 +180,7 @@ bool commands_too_large(const struct service_request *request)
 
 /* Adds the session, the request number and the acknowledged outcomes.  One-shot commands have
  * none of these. */
-static void add_session(struct lease_command *command, const struct service_request *request)
+static void add_session(struct lease_command *command, const struct wire_request *request)
 {
     command->session = request->session;
     command->request = request->request;
@@ -192,56 +192,56 @@ static void add_session(struct lease_command *command, const struct service_requ
 }
 
 static void describe_session(struct lease_command *command,
-                             const struct service_request *request)
+                             const struct wire_request *request)
 {
     assert(request->session != 0);
     command->target.session = request->session;
-    command->lease_ms = request->lease_ms;
+    command->lease_ms = (uint32_t)request->lease_ms;
     command->label = request->label;
     command->cache = request->cache;
     lease_secret_hash(request->secret, command->secret_hash);
 }
 
-void commands_make(const struct service_request *request, struct bytes path,
+void commands_make(const struct wire_request *request, struct bytes path,
                    struct lease_command *ret_command)
 {
     *ret_command = (struct lease_command){
-        .type = request->sets_quota ? LEASE_CMD_SET_QUOTA : command_type(request->op),
-        .principal = request->principal,
+        .type = request->sets_quota ? LEASE_CMD_SET_QUOTA : command_type(request->method),
+        .principal = request->caller.principal,
         .path = path,
         .kind = request->kind,
         .ephemeral = request->ephemeral,
-        .parents = request->parents && request->op != OP_NODE_DELETE &&
-                   request->op != OP_NODE_SET_ACL,
+        .parents = request->parents && request->method != OP_NODE_DELETE &&
+                   request->method != OP_NODE_SET_ACL,
         .replace = request->replace && request->ephemeral && request->kind == LEASE_FILE,
         .content = request->content,
         .if_generation = request->if_generation,
         .if_instance = request->if_instance,
-        .mode = request->mode,
+        .mode = wire_request_mode(request),
         .handle = request->handle,
-        .wait = request->wait,
+        .wait = request->wait_ms != 0,
         .create = request->create,
-        .wait_ms = request->wait ? request->wait_ms : 0,
-        .delay_ms = request->delay_ms,
+        .wait_ms = request->wait_ms == WIRE_FOR_EVER ? 0 : (uint32_t)request->wait_ms,
+        .delay_ms = (uint32_t)request->delay_ms,
         .token = request->token,
         .history_bytes = request->history_bytes,
         .owner = request->owner,
         .quota_nodes = request->quota_nodes,
         .quota_bytes = request->quota_bytes,
-        .places = request->places,
+        .places = (uint32_t)request->places,
         .ttl_ms = request->kind == LEASE_DIRECTORY ? 0 : request->ttl_ms,
         .sequential = request->sequential,
         .acl = {request->acl[LEASE_READ], request->acl[LEASE_WRITE],
                 request->acl[LEASE_CHANGE]},
     };
-    if (request->op == OP_SESSION_BIND) {
+    if (request->method == OP_SESSION_BIND) {
         ret_command->bind.cell = request->cell;
         ret_command->bind.partner = request->partner;
     } else {
         ret_command->target.session = request->target_session;
         ret_command->target.request = request->cancel;
     }
-    if (request->op == OP_SESSION_OPEN) {
+    if (request->method == OP_SESSION_OPEN) {
         describe_session(ret_command, request);
     } else if (request->session != 0) {
         add_session(ret_command, request);
@@ -303,7 +303,7 @@ static bool has_room(const struct service *s, size_t size)
                               caches_held(s) + delayed < commands_room(s);
 }
 
-enum queued commands_queue(struct service *s, const struct service_request *request,
+enum queued commands_queue(struct service *s, const struct wire_request *request,
                            const struct lease_command *command)
 {
     const size_t size = lease_command_size(command);
@@ -317,18 +317,18 @@ enum queued commands_queue(struct service *s, const struct service_request *requ
         return QUEUE_REFUSED;
     }
     const uint64_t retry_ms =
-        operation_is(request->op, OP_FREES) ? 0 : excessive_delay_ms(s, request->client);
+        operation_is(request->method, OP_FREES) ? 0 : excessive_delay_ms(s, request->caller.client);
     if (retry_ms > 0) {
         reply_to(s, request, SERVICE_OVERLOADED)->retry_ms = retry_ms;
         return QUEUE_REFUSED;
     }
     struct pending pending = {
-        .client = request->client,
-        .tag = request->tag,
+        .client = request->caller.client,
+        .tag = request->caller.tag,
         .since_ms = s->now_ms,
         .size = (uint32_t)size,
         .reads_kib = txn_reads_kib(s, command),
-        .op = (uint8_t)request->op,
+        .op = (uint8_t)request->method,
     };
     if (backlog_delays(s, &pending, command)) {
         if (backlog_add(s, &pending, command)) {
@@ -369,7 +369,7 @@ bool commands_queue_in_order(struct service *s, uint64_t client,
                                                 : admit(s, &pending, command) != QUEUE_REFUSED;
 }
 
-void commands_request(struct service *s, const struct service_request *request,
+void commands_request(struct service *s, const struct wire_request *request,
                       struct bytes path)
 {
     if (commands_too_large(request)) {
@@ -386,7 +386,7 @@ void commands_request(struct service *s, const struct service_request *request,
     if (s->cell_shortages != 0 && shortage_refuses(s, request, forbidden_by(s, request, path))) {
         return;
     }
-    if (request->op != OP_SESSION_OPEN && request->session != 0 && session_denies(s, request)) {
+    if (request->method != OP_SESSION_OPEN && request->session != 0 && session_denies(s, request)) {
         read_denied(s, s->now_ms, request);
         return;
     }
@@ -409,7 +409,7 @@ void commands_request(struct service *s, const struct service_request *request,
     struct bytes refused = request->guard.path;
     if (!guard_path(s, &request->guard, &command.guard)) {
         outcome = SERVICE_BAD_NAME;
-    } else if (request->op == OP_NODE_TXN) {
+    } else if (request->method == OP_NODE_TXN) {
         outcome = txn_encode(s, request, &command.txn_body, &refused);
     }
     if (outcome == SERVICE_BAD_NAME) {
@@ -423,12 +423,12 @@ void commands_request(struct service *s, const struct service_request *request,
         exceeded_by_name(s, refused, reply);
         return;
     }
-    if (request->op == OP_SESSION_OPEN) {
+    if (request->method == OP_SESSION_OPEN) {
         budgets_open_session(s, request, &command);
         return;
     }
-    const bool joined = request->op == OP_LOCK_ACQUIRE && locks_join(s, request, &command);
-    const bool is_twophase = request->op == OP_NODE_TXN && (s->in_group || s->may_join) &&
+    const bool joined = request->method == OP_LOCK_ACQUIRE && locks_join(s, request, &command);
+    const bool is_twophase = request->method == OP_NODE_TXN && (s->in_group || s->may_join) &&
                        twophase_request(s, request, &command);
     if (!joined && !is_twophase) {
         commands_queue(s, request, &command);

@@ -8,18 +8,18 @@
 #include "lockd/core/core.h"
 #include "lockd/core/queue.h"
 
-void commands_request(struct service *s, const struct service_request *request,
+void commands_request(struct service *s, const struct wire_request *request,
                       struct bytes path);
 
 /* Does the request exceed the limit of a member? */
-bool commands_too_large(const struct service_request *request);
+bool commands_too_large(const struct wire_request *request);
 
 /* Builds the command for a request.  The command's strings are borrowed from the request. */
-void commands_make(const struct service_request *request, struct bytes path,
+void commands_make(const struct wire_request *request, struct bytes path,
                    struct lease_command *ret_command);
 
 /* Queues the command for a request.  A refusal is answered. */
-enum queued commands_queue(struct service *s, const struct service_request *request,
+enum queued commands_queue(struct service *s, const struct wire_request *request,
                            const struct lease_command *command);
 
 /* Queues a command that no client waits for.  If the command must wait for cache invalidations,

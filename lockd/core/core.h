@@ -178,9 +178,9 @@ struct service_reply *reply_add(struct service *s, uint64_t client, uint64_t tag
                                 enum service_outcome outcome);
 
 /* Like reply_add(), for a request that is answered at once. */
-struct service_reply *reply_to(struct service *s, const struct service_request *request,
+struct service_reply *reply_to(struct service *s, const struct wire_request *request,
                                enum service_outcome outcome);
-void refuse_request(struct service *s, const struct service_request *request, enum lease_rc rc);
+void refuse_request(struct service *s, const struct wire_request *request, enum lease_rc rc);
 
 /* Answers SERVICE_NOT_MASTER, in a later turn if this one has REPLIES_STEP replies.  For the
  * requests that were waiting when a mastership ended. */

@@ -83,11 +83,11 @@ bool gate_is_waiting(const struct service *s)
 }
 
 /* Stale reads promise nothing.  Orders and queries are how a waiting cell is repaired. */
-bool gate_refuses(const struct service *s, const struct service_request *request)
+bool gate_refuses(const struct service *s, const struct wire_request *request)
 {
-    return gate_is_waiting(s) && !operation_is(request->op, OP_IS_ADMIN) &&
-           request->op != OP_GROUP_ORDER && request->op != OP_GROUP_QUERY &&
-           !(operation_is(request->op, OP_HAS_LEVEL) && request->level == WIRE_STALE);
+    return gate_is_waiting(s) && !operation_is(request->method, OP_IS_ADMIN) &&
+           request->method != OP_GROUP_ORDER && request->method != OP_GROUP_QUERY &&
+           !(operation_is(request->method, OP_HAS_LEVEL) && request->level == WIRE_STALE);
 }
 
 void gate_report(const struct service *s, struct service_status *status)

@@ -23,7 +23,7 @@ bool gate_is_waiting(const struct service *s);
 
 /* Returns true if the request must be refused.  The state machine refuses the requests to a cell
  * that was restored or given up, because it can direct their clients. */
-bool gate_refuses(const struct service *s, const struct service_request *request);
+bool gate_refuses(const struct service *s, const struct wire_request *request);
 
 /* Returns false if this cell has marked the cell `asker`, which must then get no yes.  The master
  * voids the mark, unless it bars that cell. */

@@ -216,17 +216,18 @@ void group_direct_command(struct service *s, const struct lease_command *command
 
 /* Returns true if the command writes, reads or locks acl/ or the root directory.  A transaction
  * can't mix these with other names.  A lock or handle can always be given back where it is. */
-static bool uses_acl_nodes(const struct service *s, const struct service_request *request,
+static bool uses_acl_nodes(const struct service *s, const struct wire_request *request,
                            struct bytes path)
 {
-    const bool has_path = request->op == OP_NODE_TXN
-                              ? txn_first_path(s, request->txn, &path)
-                              : operation_is(request->op, OP_NAMES_NODE) &&
-                                    request->op != OP_LOCK_RELEASE && request->op != OP_NODE_CLOSE;
+    const bool has_path = request->method == OP_NODE_TXN
+                              ? txn_first_path(s, &request->txn, &path)
+                              : operation_is(request->method, OP_NAMES_NODE) &&
+                                    request->method != OP_LOCK_RELEASE &&
+                                        request->method != OP_NODE_CLOSE;
     return has_path && (path.size == 0 || group_is_word(group_top(path), "acl"));
 }
 
-bool group_redirects_to_root(struct service *s, const struct service_request *request,
+bool group_redirects_to_root(struct service *s, const struct wire_request *request,
                              struct bytes path)
 {
     if (!uses_acl_nodes(s, request, path) ||

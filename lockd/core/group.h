@@ -50,7 +50,7 @@ void group_direct_command(struct service *s, const struct lease_command *command
 /* For a command with `at_root`.  If it uses acl/ or the root directory, and this cell isn't the
  * root cell or may be about to lose that role, replies LEASE_MOVED or LEASE_PAUSED and returns
  * true.  The reply bypasses the log, so a retry of an executed request is exempt. */
-bool group_redirects_to_root(struct service *s, const struct service_request *request,
+bool group_redirects_to_root(struct service *s, const struct wire_request *request,
                              struct bytes path);
 
 /* If directories are about to migrate, adds their destination cell to a KeepAlive reply.  That asks
@@ -69,7 +69,7 @@ void group_destroy(struct service *s);
 /* ----------------------------------------------------------- group_orders.c */
 
 /* Handles a client's request OP_GROUP_TAKE, OP_GROUP_ORDER or OP_GROUP_QUERY. */
-void orders_request(struct service *s, const struct service_request *request);
+void orders_request(struct service *s, const struct wire_request *request);
 
 /* Queues an order of this master to its own cell.  It is dropped if the queue is full or the
  * mastership ends first. */

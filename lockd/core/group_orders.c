@@ -75,22 +75,22 @@ static uint64_t or_unlimited(uint64_t free_bytes)
 }
 
 /* Proposes GROUP_FREEZE or GROUP_TAKE, in the form that all replicas execute alike. */
-static void request_with_times(struct service *s, const struct service_request *request,
+static void request_with_times(struct service *s, const struct wire_request *request,
                                struct group_order order)
 {
     uint8_t room[SHORT_ORDER_MAX];
-    struct service_request own = *request;
+    struct wire_request own = *request;
     order.exact_times = s->level >= PAXOS_LEVEL_ACL_COPIES;
     if (order.step == GROUP_FREEZE) {
         const uint64_t free_bytes =
             min_of(or_unlimited(s->free_memory), or_unlimited(s->free_disk));
         order.freeze.free_bytes = s->level >= PAXOS_LEVEL_STEPS ? free_bytes : 0;
     }
-    own.order = encode_short(&order, room);
+    own.content = encode_short(&order, room);
     commands_request(s, &own, bytes_of(NULL, 0));
 }
 
-static void request_take(struct service *s, const struct service_request *request)
+static void request_take(struct service *s, const struct wire_request *request)
 {
     if (!s->in_group) {
         reply_to(s, request, SERVICE_NOT_POSSIBLE)->detail =
@@ -102,12 +102,12 @@ static void request_take(struct service *s, const struct service_request *reques
         (struct group_order){.step = GROUP_TAKE, .cell = s->cell_id, .ticket = request->ticket});
 }
 
-static void request_order(struct service *s, const struct service_request *request)
+static void request_order(struct service *s, const struct wire_request *request)
 {
     struct group_order order;
     uint8_t room[SHORT_ORDER_MAX];
-    const bool is_query = request->op == OP_GROUP_QUERY;
-    if (!group_order_decode(request->order, &order) || group_is_query(order.step) != is_query ||
+    const bool is_query = request->method == OP_GROUP_QUERY;
+    if (!group_order_decode(request->content, &order) || group_is_query(order.step) != is_query ||
         order.step == GROUP_GIVE_UP || order.step == GROUP_REQUIRE_STANDING ||
         (order.step == GROUP_READ_ACLS && order.acls.data.size > LEASE_PATH_MAX)) {
         reply_to(s, request, SERVICE_BAD_ORDER);
@@ -131,24 +131,24 @@ static void request_order(struct service *s, const struct service_request *reque
 /* In a cell with ACLs, only root, administrators and the group's replicas may send orders and
  * queries.  Root can connect only on a replica's own machine, but a mover must reach all cells.
  * A replica of any cell may ask the question, because this cell may not know that cell yet. */
-static bool may_order(const struct service *s, const struct service_request *request)
+static bool may_order(const struct service *s, const struct wire_request *request)
 {
     struct group_order order;
-    if (request->op == OP_GROUP_TAKE || is_unrestricted(s, request->principal) ||
-        is_administrator(s, request->principal)) {
+    if (request->method == OP_GROUP_TAKE || is_unrestricted(s, request->caller.principal) ||
+        is_administrator(s, request->caller.principal)) {
         return true;
     }
-    const bool decoded = group_order_decode(request->order, &order);
+    const bool decoded = group_order_decode(request->content, &order);
     return decoded && group_is_question(&order)
-               ? replica_cell(request->principal).size > 0
-               : service_is_replica(s, request->principal) &&
+               ? replica_cell(request->caller.principal).size > 0
+               : service_is_replica(s, request->caller.principal) &&
                      !(decoded && order.step == GROUP_CONFIRM);
 }
 
-void orders_request(struct service *s, const struct service_request *request)
+void orders_request(struct service *s, const struct wire_request *request)
 {
     /* A hold is part of a backup, so it needs the same right. */
-    if (request->op == OP_GROUP_QUERY && order_step(request->order) == GROUP_HOLD) {
+    if (request->method == OP_GROUP_QUERY && order_step(request->content) == GROUP_HOLD) {
         if (operators_admit_at_master(s, request)) {
             request_order(s, request);
         }
@@ -160,7 +160,7 @@ void orders_request(struct service *s, const struct service_request *request)
         reply_to(s, request, SERVICE_NOT_MASTER);
     } else if (s->level < PAXOS_LEVEL_GROUPS) {
         reply_to(s, request, SERVICE_NOT_POSSIBLE)->members_rc = PAXOS_OLD_LEVEL;
-    } else if (request->op == OP_GROUP_TAKE) {
+    } else if (request->method == OP_GROUP_TAKE) {
         request_take(s, request);
     } else {
         request_order(s, request);

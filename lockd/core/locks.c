@@ -62,14 +62,15 @@ struct locks {
 /* After a fail-over every waiter repeats its acquire.  If these went through the log, all
  * writes would wait behind them.  They change only the session's acknowledgements, and its
  * later commands repeat those. */
-bool locks_join(struct service *s, const struct service_request *request,
+bool locks_join(struct service *s, const struct wire_request *request,
                 const struct lease_command *command)
 {
     if (!lease_joins_wait(s->state, command)) {
         return false;
     }
     const struct pending asker = {
-        .client = request->client, .tag = request->tag, .op = (uint8_t)request->op};
+        .client = request->caller.client, .tag = request->caller.tag,
+        .op = (uint8_t)request->method};
     waiting_add(s, &asker, command->session, command->request, command->mode, command->path);
     return true;
 }

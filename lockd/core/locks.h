@@ -24,7 +24,7 @@ uint32_t locks_closed_ms(const struct service *s, uint64_t now_ms);
 
 /* If the request repeats an acquire that waits, stores its client until that is settled, and
  * returns true. */
-bool locks_join(struct service *s, const struct service_request *request,
+bool locks_join(struct service *s, const struct wire_request *request,
                 const struct lease_command *command);
 
 /* The acquire must wait, or is a retry of one that waits.  Stores `asker` until the acquire is

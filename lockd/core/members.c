@@ -29,7 +29,7 @@ struct members {
     struct member_change transfer;
 };
 
-static void refuse(struct service *s, const struct service_request *request, enum paxos_rc rc)
+static void refuse(struct service *s, const struct wire_request *request, enum paxos_rc rc)
 {
     if (rc == PAXOS_NOT_MASTER) {
         reply_to(s, request, SERVICE_NOT_MASTER);
@@ -38,15 +38,15 @@ static void refuse(struct service *s, const struct service_request *request, enu
     }
 }
 
-static enum paxos_rc change_members(struct service *s, const struct service_request *request,
+static enum paxos_rc change_members(struct service *s, const struct wire_request *request,
                                     uint64_t *ret_number)
 {
     struct paxos_change change = {
-        .type = request->op == OP_MEMBER_REMOVE    ? PAXOS_REMOVE
-                : request->op == OP_MEMBER_PROMOTE ? PAXOS_PROMOTE
+        .type = request->method == OP_MEMBER_REMOVE    ? PAXOS_REMOVE
+                : request->method == OP_MEMBER_PROMOTE ? PAXOS_PROMOTE
                 : request->read_replica            ? PAXOS_ADD_READ_REPLICA
                                                    : PAXOS_ADD,
-        .id = request->replica,
+        .id = (paxos_id)request->replica,
     };
     assert(request->address.size < PAXOS_ADDRESS_MAX);
     if (request->address.size > 0) {
@@ -55,20 +55,21 @@ static enum paxos_rc change_members(struct service *s, const struct service_requ
     return paxos_change_members(s->paxos, s->now_ms, &change, ret_number);
 }
 
-void members_request(struct service *s, const struct service_request *request)
+void members_request(struct service *s, const struct wire_request *request)
 {
     if (!operators_admit_at_master(s, request)) {
         return;
     }
-    const bool transfers = request->op == OP_CELL_TRANSFER;
+    const bool transfers = request->method == OP_CELL_TRANSFER;
     struct member_change *waiting = transfers ? &s->members->transfer : &s->members->change;
     struct member_change accepted = {
-        .client = request->client, .tag = request->tag, .op = (uint8_t)request->op};
+        .client = request->caller.client, .tag = request->caller.tag,
+        .op = (uint8_t)request->method};
     if (waiting->op != 0) {
         refuse(s, request, PAXOS_CHANGING);
         return;
     }
-    if (request->op == OP_MEMBER_PROMOTE && request->read_replica) {
+    if (request->method == OP_MEMBER_PROMOTE && request->read_replica) {
         reply_to(s, request, SERVICE_NOT_POSSIBLE)->detail =
             "it has a read-only certificate; first run lockctl setup --promote HOST and deliver "
             "its folder, or give it one from lockctl cert replica; it reconnects within seconds";
@@ -78,8 +79,9 @@ void members_request(struct service *s, const struct service_request *request)
         reply_to(s, request, SERVICE_DONE);
         return;
     }
-    const enum paxos_rc rc = transfers ? paxos_transfer(s->paxos, s->now_ms, request->replica)
-                                       : change_members(s, request, &accepted.number);
+    const enum paxos_rc rc = transfers
+                                 ? paxos_transfer(s->paxos, s->now_ms, (paxos_id)request->replica)
+                                 : change_members(s, request, &accepted.number);
     if (rc == PAXOS_IS_MASTER) {
         /* A master can't remove itself.  The operator must ask the next master. */
         refuse(s, request,
@@ -97,7 +99,7 @@ void members_request(struct service *s, const struct service_request *request)
     service_update_mastership(s);
 }
 
-void members_configure(struct service *s, const struct service_request *request)
+void members_configure(struct service *s, const struct wire_request *request)
 {
     if (!operators_admit_at_master(s, request)) {
         return;

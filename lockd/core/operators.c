@@ -94,21 +94,21 @@ bool service_lists_operator(const struct service *s, struct bytes principal)
     return lease_guarded_acl_lists(s->state, list_name(s), principal);
 }
 
-bool is_operator(const struct service *s, const struct service_request *request)
+bool is_operator(const struct service *s, const struct wire_request *request)
 {
-    return is_unrestricted(s, request->principal) ||
-           (request->identified && service_lists_operator(s, request->principal));
+    return is_unrestricted(s, request->caller.principal) ||
+           (request->caller.identified && service_lists_operator(s, request->caller.principal));
 }
 
-static const char *denial_of(const struct service *s, const struct service_request *request)
+static const char *denial_of(const struct service *s, const struct wire_request *request)
 {
     if (list_name(s).size == 0) {
         return NO_LIST;
     }
-    if (!request->identified) {
+    if (!request->caller.identified) {
         return NOT_IDENTIFIED;
     }
-    return lease_acl_lists(s->state, list_name(s), request->principal) ? NOT_GUARDED
+    return lease_acl_lists(s->state, list_name(s), request->caller.principal) ? NOT_GUARDED
                                                                        : NOT_LISTED;
 }
 
@@ -125,7 +125,7 @@ static const char *with_list_name(struct service *s, const char *text)
     return (const char *)w.data;
 }
 
-bool operators_admit(struct service *s, const struct service_request *request)
+bool operators_admit(struct service *s, const struct wire_request *request)
 {
     if (is_operator(s, request)) {
         return true;
@@ -136,7 +136,7 @@ bool operators_admit(struct service *s, const struct service_request *request)
     return false;
 }
 
-bool operators_admit_at_master(struct service *s, const struct service_request *request)
+bool operators_admit_at_master(struct service *s, const struct wire_request *request)
 {
     if (s->epoch == 0 || s->closing) {
         reply_to(s, request, SERVICE_NOT_MASTER);

@@ -55,10 +55,10 @@ struct overview {
 
 /* ----------------------------------------------------------------- requests */
 
-void overview_request(struct service *s, const struct service_request *request)
+void overview_request(struct service *s, const struct wire_request *request)
 {
     struct overview *o = s->overview;
-    assert(request->principal.size <= LEASE_PRINCIPAL_MAX);
+    assert(request->caller.principal.size <= LEASE_PRINCIPAL_MAX);
     if (s->stateless) {
         reply_to(s, request, SERVICE_NO_STATE);
         return;
@@ -70,15 +70,15 @@ void overview_request(struct service *s, const struct service_request *request)
     }
     struct asked *asked = &o->asked[o->asked_count++];
     *asked = (struct asked){
-        .client = request->client,
-        .tag = request->tag,
+        .client = request->caller.client,
+        .tag = request->caller.tag,
         .quotas_after = request->page_cursor,
         .limit = request->limit,
-        .identified = request->identified,
-        .principal_size = (uint8_t)request->principal.size,
+        .identified = request->caller.identified,
+        .principal_size = (uint8_t)request->caller.principal.size,
     };
-    if (request->principal.size > 0) {
-        memcpy(asked->principal, request->principal.data, request->principal.size);
+    if (request->caller.principal.size > 0) {
+        memcpy(asked->principal, request->caller.principal.data, request->caller.principal.size);
     }
 }
 

@@ -9,7 +9,7 @@
 
 #include "lockd/core/core.h"
 
-void overview_request(struct service *s, const struct service_request *request);
+void overview_request(struct service *s, const struct wire_request *request);
 void overviews_forget(struct service *s);
 
 /* Answers one request, because the answer may take a millisecond.  False: there are more. */

@@ -98,13 +98,13 @@ static bool is_forming(const struct service *s)
 }
 
 /* Only sequential reads have a timeout. */
-static uint64_t timeout_at_ms(const struct service *s, const struct service_request *request)
+static uint64_t timeout_at_ms(const struct service *s, const struct wire_request *request)
 {
     if (request->level != WIRE_SEQUENTIAL) {
         return UINT64_MAX;
     }
     const uint32_t max_ms = WIRE_READ_WAIT_MS_MAX;
-    return s->now_ms + (request->wait_ms < max_ms ? request->wait_ms : max_ms);
+    return s->now_ms + (request->read_wait_ms < max_ms ? request->read_wait_ms : max_ms);
 }
 
 static void append(struct levels *q, struct level_read *r)
@@ -115,7 +115,7 @@ static void append(struct levels *q, struct level_read *r)
     q->check_all = true;
 }
 
-static void push(struct service *s, const struct service_request *request, uint64_t round,
+static void push(struct service *s, const struct wire_request *request, uint64_t round,
                  struct bytes path)
 {
     struct levels *q = s->levels;
@@ -129,7 +129,7 @@ static void push(struct service *s, const struct service_request *request, uint6
         .bytes = bytes,
         .min_revision = request->level == WIRE_SEQUENTIAL ? request->min_revision : 0,
         .until_ms = timeout_at_ms(s, request),
-        .max_age_ms = request->max_age_ms,
+        .max_age_ms = (uint32_t)request->max_age_ms,
         .level = request->level,
     };
     read_fill(s, &r->read, request, path, r->names);
@@ -139,10 +139,10 @@ static void push(struct service *s, const struct service_request *request, uint6
 }
 
 /* The answer comes at the end of the turn, because it borrows from the state. */
-void level_request(struct service *s, uint64_t now_ms, const struct service_request *request,
+void level_request(struct service *s, uint64_t now_ms, const struct wire_request *request,
                    struct bytes path)
 {
-    if (request->op == OP_NODE_LIST && request->after.size > LEASE_COMPONENT_MAX) {
+    if (request->method == OP_NODE_LIST && request->after.size > LEASE_COMPONENT_MAX) {
         reply_to(s, request, SERVICE_BAD_NAME);
         return;
     }

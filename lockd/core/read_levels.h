@@ -9,7 +9,7 @@
 
 /* Takes a read whose level isn't linearizable.  Any replica serves all of these levels except
  * LEASE. */
-void level_request(struct service *s, uint64_t now_ms, const struct service_request *request,
+void level_request(struct service *s, uint64_t now_ms, const struct wire_request *request,
                    struct bytes path);
 
 /* Answers the reads that have reached their revision or their timeout.  If the master's lease

@@ -101,9 +101,9 @@ bool name_path(const struct service *s, struct bytes name, bool prefix, struct b
     return true;
 }
 
-bool txn_first_path(const struct service *s, const struct service_txn *txn, struct bytes *ret_path)
+bool txn_first_path(const struct service *s, const struct wire_txn *txn, struct bytes *ret_path)
 {
-    const struct service_request *first = txn->then_count > 0 ? txn->then : txn->otherwise;
+    const struct wire_request *first = txn->then_count > 0 ? txn->then : txn->otherwise;
     return name_path(s, first->name, first->sequential, ret_path);
 }
 
@@ -118,10 +118,10 @@ static bool is_of_unknown_cell(const struct service *s, struct bytes name)
 /* Whether this replica may refuse the name of an unknown cell from its own state, which may lag.
  * The followers of a group never may.  A present or former master may only if the request accepts
  * an old state, because its clients expect the newest. */
-static bool refuses_at_once(const struct service *s, const struct service_request *request)
+static bool refuses_at_once(const struct service *s, const struct wire_request *request)
 {
     const bool accepts_old =
-        operation_is(request->op, OP_HAS_LEVEL) && request->level >= WIRE_SEQUENTIAL;
+        operation_is(request->method, OP_HAS_LEVEL) && request->level >= WIRE_SEQUENTIAL;
     return s->epoch != 0 ? accepts_old : !s->in_group && (accepts_old || !s->was_master);
 }
 
@@ -150,7 +150,7 @@ static struct pending_read *read_push(struct reads *q, size_t bytes, uint8_t **r
 /* Appends a request, to be answered after a round that begins now or later.  NULL: the request
  * is already answered with an error. */
 static struct pending_read *read_queue(struct service *s, uint64_t now_ms,
-                                       const struct service_request *request, size_t bytes,
+                                       const struct wire_request *request, size_t bytes,
                                        uint8_t **ret_names)
 {
     uint64_t round = 0;
@@ -165,11 +165,11 @@ static struct pending_read *read_queue(struct service *s, uint64_t now_ms,
         return NULL;
     }
     *read = (struct pending_read){
-        .client = request->client,
-        .tag = request->tag,
+        .client = request->caller.client,
+        .tag = request->caller.tag,
         .round = round,
         .epoch = s->epoch,
-        .op = (uint8_t)request->op,
+        .op = (uint8_t)request->method,
     };
     return read;
 }
@@ -187,31 +187,31 @@ static void copy_bytes(uint8_t *to, struct bytes from)
 }
 
 /* The text that is stored after the path. */
-static struct bytes second_name(const struct service_request *request)
+static struct bytes second_name(const struct wire_request *request)
 {
-    return request->op == OP_NODE_LIST      ? request->after
-           : request->op == OP_SESSION_LIST ? request->owner
-           : request->op == OP_ZNODE_QUERY  ? request->after
+    return request->method == OP_NODE_LIST      ? request->after
+           : request->method == OP_SESSION_LIST ? request->owner
+           : request->method == OP_ZNODE_QUERY  ? request->after
                                             : bytes_of(NULL, 0);
 }
 
-size_t read_names_size(const struct service_request *request, struct bytes path)
+size_t read_names_size(const struct wire_request *request, struct bytes path)
 {
     return path.size + second_name(request).size;
 }
 
 void read_fill(struct service *s, struct pending_read *read,
-               const struct service_request *request, struct bytes path, uint8_t *names)
+               const struct wire_request *request, struct bytes path, uint8_t *names)
 {
-    const bool lists_locks = request->op == OP_LOCK_LIST;
+    const bool lists_locks = request->method == OP_LOCK_LIST;
     const struct bytes after = second_name(request);
-    read->client = request->client;
-    read->tag = request->tag;
-    read->op = (uint8_t)request->op;
+    read->client = request->caller.client;
+    read->tag = request->caller.tag;
+    read->op = (uint8_t)request->method;
     read->epoch = s->epoch;
-    read->principal = access_principal(s, request->principal);
+    read->principal = access_principal(s, request->caller.principal);
     read->if_instance = request->if_instance;
-    read->mode = (uint8_t)request->mode;
+    read->mode = (uint8_t)wire_request_mode(request);
     read->token = request->token;
     read->leader = request->leader;
     read->named = lists_locks && request->name.size > 0;
@@ -220,23 +220,23 @@ void read_fill(struct service *s, struct pending_read *read,
     read->limit = page_limit(request->limit);
     read->path_size = (uint16_t)path.size;
     read->after_size = (uint16_t)after.size;
-    if (request->op == OP_SESSION_LIST) {
+    if (request->method == OP_SESSION_LIST) {
         read->target_session = request->target_session;
         read->named = request->name.size > 0;
         read->sees_all = is_operator(s, request);
     }
     copy_bytes(names, path);
     copy_bytes(names + path.size, after);
-    if (s->in_group && request->level <= WIRE_LEASE && request->op != OP_GROUP_QUERY &&
-        request->op != OP_ZNODE_QUERY) {
+    if (s->in_group && request->level <= WIRE_LEASE && request->method != OP_GROUP_QUERY &&
+        request->method != OP_ZNODE_QUERY) {
         twophase_read_arrived(s, path);
     }
 }
 
-void read_request(struct service *s, uint64_t now_ms, const struct service_request *request,
+void read_request(struct service *s, uint64_t now_ms, const struct wire_request *request,
                   struct bytes path)
 {
-    if (request->op == OP_NODE_LIST && request->after.size > LEASE_COMPONENT_MAX) {
+    if (request->method == OP_NODE_LIST && request->after.size > LEASE_COMPONENT_MAX) {
         reply_to(s, request, SERVICE_BAD_NAME);
         return;
     }
@@ -249,12 +249,12 @@ void read_request(struct service *s, uint64_t now_ms, const struct service_reque
         read_queue(s, now_ms, request, read_names_size(request, path), &names);
     if (read != NULL) {
         read_fill(s, read, request, path, names);
-        const bool cacheable = request->op == OP_NODE_GET || request->op == OP_NODE_STAT;
+        const bool cacheable = request->method == OP_NODE_GET || request->method == OP_NODE_STAT;
         read->caching_session = request->cache && cacheable ? request->session : 0;
     }
 }
 
-void read_denied(struct service *s, uint64_t now_ms, const struct service_request *request)
+void read_denied(struct service *s, uint64_t now_ms, const struct wire_request *request)
 {
     uint8_t *names;
     struct pending_read *read = read_queue(s, now_ms, request, /* bytes= */ 0, &names);
@@ -263,7 +263,7 @@ void read_denied(struct service *s, uint64_t now_ms, const struct service_reques
     }
 }
 
-void name_refuse(struct service *s, const struct service_request *request, struct bytes name,
+void name_refuse(struct service *s, const struct wire_request *request, struct bytes name,
                  bool quote)
 {
     if (!is_of_unknown_cell(s, name) || refuses_at_once(s, request)) {

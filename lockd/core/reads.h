@@ -41,20 +41,20 @@ struct pending_read {
 bool name_path(const struct service *s, struct bytes name, bool prefix, struct bytes *ret_path);
 
 /* Like name_path(), for the first operation of a transaction. */
-bool txn_first_path(const struct service *s, const struct service_txn *txn, struct bytes *ret_path);
+bool txn_first_path(const struct service *s, const struct wire_txn *txn, struct bytes *ret_path);
 
 /* Refuses a request for a name that name_path() has rejected.  If the name's cell is unknown, this
  * may take a confirmation round.  With `quote`, the reply repeats the name. */
-void name_refuse(struct service *s, const struct service_request *request, struct bytes name,
+void name_refuse(struct service *s, const struct wire_request *request, struct bytes name,
                  bool quote);
 
 /* For a GROUP_QUERY, `path` is the encoded query. */
-void read_request(struct service *s, uint64_t now_ms, const struct service_request *request,
+void read_request(struct service *s, uint64_t now_ms, const struct wire_request *request,
                   struct bytes path);
 
 /* Refuses a request with a wrong secret, after a confirmation round: a deposed master must not
  * decide about rights. */
-void read_denied(struct service *s, uint64_t now_ms, const struct service_request *request);
+void read_denied(struct service *s, uint64_t now_ms, const struct wire_request *request);
 
 /* Answers the reads whose rounds are confirmed.  False when some of them are left for the
  * next turn. */
@@ -71,9 +71,9 @@ void reads_check(const struct service *s);
 /* For read_levels.c, which has its own queue.  read_names_size() returns the size of `names`,
  * read_fill() copies the request, and read_answer() answers it from the current state.  The
  * reply is borrowed until the next one. */
-size_t read_names_size(const struct service_request *request, struct bytes path);
+size_t read_names_size(const struct wire_request *request, struct bytes path);
 void read_fill(struct service *s, struct pending_read *read,
-               const struct service_request *request, struct bytes path, uint8_t *names);
+               const struct wire_request *request, struct bytes path, uint8_t *names);
 struct service_reply *read_answer(struct service *s, const struct pending_read *read,
                                   const uint8_t *names);
 

@@ -29,24 +29,24 @@ struct service_reply *reply_add(struct service *s, uint64_t client, uint64_t tag
     return reply;
 }
 
-struct service_reply *reply_to(struct service *s, const struct service_request *request,
+struct service_reply *reply_to(struct service *s, const struct wire_request *request,
                                enum service_outcome outcome)
 {
     struct service_reply *reply =
-        reply_add(s, request->client, request->tag, request->op, outcome);
+        reply_add(s, request->caller.client, request->caller.tag, request->method, outcome);
     if (outcome == SERVICE_OVERLOADED) {
         exceeded_by_queue(s, reply);
     } else if (outcome == SERVICE_BAD_NAME) {
         exceeded_by_name(s, request->name, reply);
     } else if (outcome == SERVICE_TOO_LARGE &&
-               (request->content.size > LEASE_CONTENT_MAX || request->op == OP_NODE_TXN)) {
+               (request->content.size > LEASE_CONTENT_MAX || request->method == OP_NODE_TXN)) {
         /* The parser has checked the other sizes of a transaction. */
         exceeded_set(s, reply, SERVICE_LIMIT_FILE, LEASE_CONTENT_MAX);
     }
     return reply;
 }
 
-void refuse_request(struct service *s, const struct service_request *request, enum lease_rc rc)
+void refuse_request(struct service *s, const struct wire_request *request, enum lease_rc rc)
 {
     reply_to(s, request, SERVICE_REFUSED)->rc = rc;
 }

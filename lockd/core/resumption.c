@@ -57,7 +57,7 @@ void resumption_interrupt(struct service *s, uint64_t client, unsigned op)
     c->session = c->request = 0;
 }
 
-static bool acknowledges(const struct service_request *request, uint64_t number)
+static bool acknowledges(const struct wire_request *request, uint64_t number)
 {
     for (uint32_t i = 0; i < request->acks_count; i++) {
         if (number >= request->acks[i].first && number <= request->acks[i].last) {
@@ -67,10 +67,10 @@ static bool acknowledges(const struct service_request *request, uint64_t number)
     return false;
 }
 
-bool resumption_admits(struct service *s, const struct service_request *request)
+bool resumption_admits(struct service *s, const struct wire_request *request)
 {
-    struct interrupted *c = find(s, request->client);
-    if (c == NULL || request->session == 0 || request->op == OP_LOCK_CANCEL) {
+    struct interrupted *c = find(s, request->caller.client);
+    if (c == NULL || request->session == 0 || request->method == OP_LOCK_CANCEL) {
         return true;
     }
     const uint64_t admitted = c->session == request->session ? c->request : 0;

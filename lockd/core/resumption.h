@@ -20,7 +20,7 @@ void resumption_interrupt(struct service *s, uint64_t client, unsigned op);
 
 /* Returns false if the command could overtake a dropped one.  Needn't be called while
  * `s->interrupted` is empty. */
-bool resumption_admits(struct service *s, const struct service_request *request);
+bool resumption_admits(struct service *s, const struct wire_request *request);
 
 void resumption_forget(struct service *s, uint64_t client);
 void resumption_free(struct service *s);

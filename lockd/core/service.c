@@ -161,27 +161,27 @@ void service_set_free(struct service *s, enum paxos_shortage of, uint64_t free_b
 }
 
 /* Does the request name a node?  For some operations the name is optional. */
-static bool is_named(const struct service_request *request)
+static bool is_named(const struct wire_request *request)
 {
-    return operation_is(request->op, OP_NAMES_NODE) || request->name.size > 0;
+    return operation_is(request->method, OP_NAMES_NODE) || request->name.size > 0;
 }
 
 /* Refuses what no state could accept.  There is no session 0.  Request ids begin at 1, so
  * request 0 counts as acknowledged.  Closing a node requires its instance. */
-static enum lease_rc check_write(const struct service_request *request)
+static enum lease_rc check_write(const struct wire_request *request)
 {
-    if (request->session == 0 && operation_is(request->op, OP_IS_OWNED)) {
+    if (request->session == 0 && operation_is(request->method, OP_IS_OWNED)) {
         return LEASE_NO_SESSION;
     }
     if (request->session != 0 && request->request == 0) {
         return LEASE_ACKNOWLEDGED;
     }
-    return request->op == OP_NODE_CLOSE && request->if_instance == LEASE_ANY
+    return request->method == OP_NODE_CLOSE && request->if_instance == LEASE_ANY
                ? LEASE_STALE_INSTANCE
                : LEASE_OK;
 }
 
-static void request_write(struct service *s, const struct service_request *request,
+static void request_write(struct service *s, const struct wire_request *request,
                           struct bytes path)
 {
     const enum lease_rc rc = check_write(request);
@@ -196,9 +196,9 @@ static void request_write(struct service *s, const struct service_request *reque
 
 /* Takes all requests but reads of nodes and locks, and numbered commands. */
 static void request_other(struct service *s, uint64_t now_ms,
-                          const struct service_request *request)
+                          const struct wire_request *request)
 {
-    switch ((int)request->op) {
+    switch ((int)request->method) {
     case OP_CELL_STATUS:
         reply_to(s, request, SERVICE_DONE);
         s->status_asked = true;
@@ -248,16 +248,16 @@ static void request_other(struct service *s, uint64_t now_ms,
         refuse_request(s, request, LEASE_DENIED);
         return;
     default:
-        assert(operation_is(request->op, OP_IS_ADMIN));
+        assert(operation_is(request->method, OP_IS_ADMIN));
         members_request(s, request);
         return;
     }
 }
 
-void service_request(struct service *s, uint64_t now_ms, const struct service_request *request)
+void service_request(struct service *s, uint64_t now_ms, const struct wire_request *request)
 {
     service_set_time(s, now_ms);
-    if ((s->awaits_lists && request->op != OP_CELL_STATUS) ||
+    if ((s->awaits_lists && request->method != OP_CELL_STATUS) ||
         (s->in_group && gate_refuses(s, request))) {
         reply_to(s, request, SERVICE_NOT_MASTER);
         return;
@@ -267,13 +267,13 @@ void service_request(struct service *s, uint64_t now_ms, const struct service_re
         name_refuse(s, request, request->name, /* quote= */ false);
         return;
     }
-    if (operation_is(request->op, OP_IS_NUMBERED)) {
+    if (operation_is(request->method, OP_IS_NUMBERED)) {
         request_write(s, request, path);
-    } else if (operation_is(request->op, OP_HAS_LEVEL) &&
+    } else if (operation_is(request->method, OP_HAS_LEVEL) &&
                request->level != WIRE_LINEARIZABLE) {
         level_request(s, now_ms, request, path);
-    } else if (operation_is(request->op, OP_IS_READ) && request->op != OP_GROUP_QUERY &&
-               request->op != OP_ZNODE_QUERY) {
+    } else if (operation_is(request->method, OP_IS_READ) && request->method != OP_GROUP_QUERY &&
+               request->method != OP_ZNODE_QUERY) {
         read_request(s, now_ms, request, path);
     } else {
         request_other(s, now_ms, request);

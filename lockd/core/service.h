@@ -109,123 +109,6 @@ const struct store_set *service_replay_set(struct service *s);
 
 /* ---------------------------------------------------------------- requests */
 
-/* `client` identifies a connection.  The reply returns `client` and `tag`.  The service doesn't
- * interpret `tag`.  The commands of one session enter the log in the order of arrival, and so
- * do the one-shot commands of one client.  Only a LOCK_CANCEL may overtake others. */
-struct service_request {
-    uint64_t client;
-    uint64_t tag;
-    enum operation op;
-    struct bytes principal;
-    bool identified;        /* A certificate or a credential has given the principal. */
-    struct bytes name;      /* The full name, /ls/<cell>/... Borrowed for the call. */
-    enum lease_kind kind;   /* CREATE.  NODE_OPEN: what to create if the node is missing; 0:
-                             * it must exist. */
-    bool ephemeral;         /* NODE_OPEN, LOCK_ACQUIRE. */
-    bool parents;           /* PUT, CREATE, NODE_OPEN, LOCK_ACQUIRE: see lease_command. */
-    bool at_root;           /* Commands: see group_redirects_to_root(). */
-    bool replace;           /* NODE_OPEN of an ephemeral file: see lease_command. */
-    union {                 /* The JSON member "content". */
-        struct bytes content; /* PUT, CREATE, NODE_OPEN. */
-        struct bytes order;   /* GROUP_ORDER, GROUP_QUERY: an encoded struct group_order.
-                               * ZNODE_ORDER, ZNODE_QUERY: see lease/znode/operator.h. */
-    };
-    uint64_t if_generation; /* The expected generation, or LEASE_ANY. */
-    uint64_t if_instance;   /* The expected instance, or LEASE_ANY; for every operation that
-                             * names a node. */
-    struct bytes after;     /* LIST. */
-    uint32_t limit;         /* LIST, LOCK_LIST, OVERVIEW; 0: the default. */
-
-    /* GET, STAT, LIST, GET_ACL. */
-    enum wire_level level;
-    uint64_t min_revision; /* SEQUENTIAL: the newest revision that the client has seen.  This
-                            * replica waits up to `wait_ms` until it has applied that. */
-    uint32_t max_age_ms;   /* SEQUENTIAL, STALE: refuse if the state is older, or its age
-                            * unknown; 0: accept any age. */
-
-    bool cache;            /* SESSION_OPEN: declare a cache.  Linearizable GET, STAT: ask to
-                            * cache the answer. */
-    bool leader;           /* GET: also report the leader of this election. */
-    uint64_t cache_number; /* CACHE_ACK: acknowledge all invalidations up to this one. */
-
-    struct bytes acl[LEASE_RIGHTS]; /* SET_ACL: as in lease_command; if_generation is the ACL
-                                     * generation. */
-
-    /* The session that sends the request, its request number, and the acknowledgements of
-     * earlier outcomes.  The secret is checked against the state that answers.  A request with
-     * a wrong secret is refused with LEASE_DENIED and not executed. */
-    uint64_t session; /* 0: none.  SESSION_OPEN: the id of the new session, random and not 0. */
-    struct bytes secret;
-    uint64_t request;
-    uint64_t ack_floor;
-    const struct lease_range *acks;
-    uint32_t acks_count;
-
-    uint32_t lease_ms;                   /* SESSION_OPEN; 0: the default. */
-    struct bytes label;                  /* SESSION_OPEN. */
-    enum lease_mode mode;                /* LOCK_ACQUIRE, LOCK_CHECK. */
-    bool wait;                           /* LOCK_ACQUIRE: wait if the lock is not free. */
-    uint32_t wait_ms;                    /* LOCK_ACQUIRE with `wait`: the timeout; 0: none.
-                                          * SEQUENTIAL: the timeout; 0: don't wait. */
-    bool create;                         /* LOCK_ACQUIRE. */
-    uint32_t delay_ms;                   /* LOCK_ACQUIRE: at most LEASE_DELAY_MS_MAX. */
-    uint64_t handle;                     /* LOCK_ACQUIRE, LOCK_RELEASE, NODE_OPEN,
-                                          * NODE_CLOSE. */
-    uint64_t token;                      /* LOCK_RELEASE, LOCK_CHECK. */
-    uint32_t places;                     /* LOCK_ACQUIRE: see lease_command. */
-    struct lease_guard guard;            /* PUT, CREATE, DELETE, SET_ACL: this lock must be
-                                          * held.  `path` is its full name. */
-    uint64_t ttl_ms;                     /* PUT, CREATE: see lease_command. */
-    bool sequential;                     /* CREATE: add a number to the name, which may end
-                                          * with a slash. */
-    const struct service_txn *txn;       /* TXN. */
-    uint64_t cancel;                     /* LOCK_CANCEL: the request number of the acquire. */
-    uint64_t page_cursor;                /* LOCK_LIST without a name, SESSION_LIST, the quotas of
-                                          * OVERVIEW: the cursor that the previous page returned;
-                                          * 0: the first page. */
-    uint32_t skip;                       /* LOCK_LIST with a name: claims to skip. */
-    const struct wire_watch *watches; /* WATCH_ADD; at most WIRE_WATCHES_MAX. */
-    uint32_t watches_count;
-    paxos_id replica;                /* MEMBER_*, TRANSFER. */
-    bool read_replica;               /* MEMBER_ADD.  PROMOTE: its certificate is read-only. */
-    struct bytes address;            /* MEMBER_ADD: where peers connect to the replica. */
-    uint64_t history_bytes;          /* CONFIGURE: the new size of history. */
-    bool sets_quota;                 /* CONFIGURE: set this quota instead, of the directory
-                                      * `name` or of the principal `owner`. */
-    struct bytes owner;
-    uint64_t quota_nodes, quota_bytes; /* Or LEASE_QUOTA_NONE. */
-    paxos_slot part_slot;            /* BACKUP: the snapshot's slot; 0: begin a new snapshot. */
-    struct paxos_cursor part_at;     /* BACKUP: where the piece begins. */
-    uint8_t max_level;               /* BACKUP: that the client can load; 0: not stated. */
-    uint32_t stored_age_ms;          /* BACKUP: reports a good one of this age; 0: no report. */
-    const uint64_t *removed_watches; /* WATCH_REMOVE. */
-    uint32_t unwatch_count;          /* At most WIRE_WATCHES_MAX. */
-    uint64_t cell, partner;          /* SESSION_BIND: another cell, and a session there. */
-    uint64_t target_session;         /* SESSION_END: the session to end.  SESSION_LIST: the only
-                                      * one to list, or 0; `name` and `owner` are further
-                                      * filters. */
-    struct group_ticket ticket;      /* GROUP_TAKE. */
-};
-
-/* Conditions, and the operations to execute if all of them hold, or otherwise.  Names are full
- * names, also in conditions and guards.  An operation is a request of its own, with PUT,
- * CREATE, DELETE, SET_ACL or GET, and without a client, session or principal. */
-struct service_txn {
-    const struct lease_condition *conditions;
-    const struct service_request *then;
-    const struct service_request *otherwise;
-    uint32_t conditions_count;
-    uint32_t then_count;
-    uint32_t otherwise_count;
-
-    /* The members below matter only in a group, for a transaction with several top-level names.
-     * The cell that serves `coordinating_name` ("home" in JSON) coordinates the transaction; any
-     * other cell replies LEASE_MOVED.  If it is empty, the first operation's name is used. */
-    struct bytes coordinating_name;
-    const struct wire_partner *partners; /* At most GROUP_CELLS_MAX. */
-    uint32_t partners_count;
-};
-
 /* A lock and its claims: the holders first, then the waiters. */
 struct service_lock {
     struct bytes path;
@@ -482,8 +365,10 @@ struct service_event {
 };
 
 /* Takes one request.  A later service_output has its reply, exactly once, unless
- * service_disconnected() is called for the client before. */
-void service_request(struct service *s, uint64_t now_ms, const struct service_request *request);
+ * service_disconnected() is called for the client before.  The commands of one session enter the
+ * log in the order of arrival, and so do the one-shot commands of one client.  Only a LOCK_CANCEL
+ * may overtake others. */
+void service_request(struct service *s, uint64_t now_ms, const struct wire_request *request);
 
 /* Every request that had reached this replica at `heard_ms` has been passed in.  Sessions
  * expire as of that time, so that no KeepAlive on its way here comes too late.  Without this

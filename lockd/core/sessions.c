@@ -91,12 +91,12 @@ struct sessions {
 
 /* ------------------------------------------------------------------- secret */
 
-bool session_denies(const struct service *s, const struct service_request *request)
+bool session_denies(const struct service *s, const struct wire_request *request)
 {
     struct lease_session session;
     return lease_session_get(s->state, request->session, &session) &&
            !(lease_session_has_secret(s->state, request->session, request->secret) &&
-             bytes_equal(session.principal, request->principal));
+             bytes_equal(session.principal, request->caller.principal));
 }
 
 /* --------------------------------------------------------- queue of KeepAlives */
@@ -160,7 +160,7 @@ static bool runs_out(const struct service *s, uint64_t now_ms,
 }
 
 void keepalive_request(struct service *s, uint64_t now_ms,
-                       const struct service_request *request)
+                       const struct wire_request *request)
 {
     if (request->session == 0) {
         refuse_request(s, request, LEASE_NO_SESSION);
@@ -178,7 +178,7 @@ void keepalive_request(struct service *s, uint64_t now_ms,
         read_denied(s, now_ms, request);
         return;
     }
-    const bool begins = request->op == OP_CACHE_BEGIN; /* Writers may wait for it. */
+    const bool begins = request->method == OP_CACHE_BEGIN; /* Writers may wait for it. */
     struct lease_session session;
     const bool exists = lease_session_get(s->state, request->session, &session) && !session.ended;
     const bool urgent = begins || (exists && !keeper_expiring(s->keeper, request->session) &&
@@ -197,11 +197,11 @@ void keepalive_request(struct service *s, uint64_t now_ms,
         return;
     }
     *k = (struct pending_keepalive){
-        .client = request->client,
-        .tag = request->tag,
+        .client = request->caller.client,
+        .tag = request->caller.tag,
         .round = round,
         .session = request->session,
-        .op = (uint8_t)request->op,
+        .op = (uint8_t)request->method,
         .reading = may_renew && keeper_keepalive_read(s->keeper, request->session),
         .secret_size = (uint8_t)request->secret.size,
     };

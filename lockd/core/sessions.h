@@ -9,10 +9,10 @@
 
 /* Is the request's secret or principal wrong?  False if the session is unknown: this replica
  * may not have applied its opening yet. */
-bool session_denies(const struct service *s, const struct service_request *request);
+bool session_denies(const struct service *s, const struct wire_request *request);
 
 void keepalive_request(struct service *s, uint64_t now_ms,
-                       const struct service_request *request);
+                       const struct wire_request *request);
 bool keepalives_answer(struct service *s, uint64_t confirmed); /* False: some are left over. */
 void keepalives_forget(struct service *s);
 

@@ -198,33 +198,33 @@ unsigned shortages_of(const struct service *s, struct bytes principal)
 }
 
 /* Unlike is_operator(), this doesn't hold for every client of a cell without access lists. */
-static bool is_privileged(const struct service *s, const struct service_request *request)
+static bool is_privileged(const struct service *s, const struct wire_request *request)
 {
-    const struct bytes principal = request->principal;
+    const struct bytes principal = request->caller.principal;
     return bytes_equal(principal, bytes_of(LEASE_ROOT, strlen(LEASE_ROOT))) ||
-           (request->identified &&
+           (request->caller.identified &&
             (service_lists_operator(s, principal) || is_administrator(s, principal)));
 }
 
 /* ---------------------------------------------------------------- requests */
 
 typedef bool operation_test(const struct service *s, struct bytes principal,
-                            const struct service_request *operation);
+                            const struct wire_request *operation);
 
 /* Does the test hold for the request, or for an operation of its transaction? */
-static bool any_operation(const struct service *s, const struct service_request *request,
+static bool any_operation(const struct service *s, const struct wire_request *request,
                           operation_test *test)
 {
-    if (request->op != OP_NODE_TXN) {
-        return test(s, request->principal, request);
+    if (request->method != OP_NODE_TXN) {
+        return test(s, request->caller.principal, request);
     }
-    const struct service_txn *txn = request->txn;
+    const struct wire_txn *txn = &request->txn;
     bool found = false;
     for (uint32_t i = 0; i < txn->then_count && !found; i++) {
-        found = test(s, request->principal, &txn->then[i]);
+        found = test(s, request->caller.principal, &txn->then[i]);
     }
     for (uint32_t i = 0; i < txn->otherwise_count && !found; i++) {
-        found = test(s, request->principal, &txn->otherwise[i]);
+        found = test(s, request->caller.principal, &txn->otherwise[i]);
     }
     return found;
 }
@@ -238,12 +238,12 @@ static bool has_right(const struct service *s, struct bytes principal, struct by
 
 /* Content counts for a file's owner, not for its writer. */
 static bool enlarges_large_user(const struct service *s, struct bytes principal,
-                                const struct service_request *operation)
+                                const struct wire_request *operation)
 {
     struct bytes path;
     struct lease_stat stat;
     struct lease_origin origin;
-    return operation->op == OP_NODE_PUT &&
+    return operation->method == OP_NODE_PUT &&
            has_right(s, principal, operation->name, LEASE_WRITE, &path) &&
            lease_get_stat(s->state, path, &stat, &origin) == LEASE_OK &&
            operation->content.size > stat.size &&
@@ -251,32 +251,32 @@ static bool enlarges_large_user(const struct service *s, struct bytes principal,
 }
 
 static bool deletes_or_revokes(const struct service *s, struct bytes principal,
-                               const struct service_request *operation)
+                               const struct wire_request *operation)
 {
     struct bytes path;
-    if (operation->op == OP_NODE_DELETE || operation->op == OP_NODE_SET_ACL) {
+    if (operation->method == OP_NODE_DELETE || operation->method == OP_NODE_SET_ACL) {
         return has_right(s, principal, operation->name,
-                         operation->op == OP_NODE_DELETE ? LEASE_WRITE : LEASE_CHANGE, &path);
+                         operation->method == OP_NODE_DELETE ? LEASE_WRITE : LEASE_CHANGE, &path);
     }
     return access_may_revoke(s, principal, operation);
 }
 
 /* Each new request of a session stores an outcome, even if it is denied.  So all of them count,
  * but for those that may free something. */
-static bool enlarges_session(const struct service *s, const struct service_request *request)
+static bool enlarges_session(const struct service *s, const struct wire_request *request)
 {
     struct lease_session session;
-    if (!operation_is(request->op, OP_IS_NUMBERED) || request->op == OP_SESSION_CLOSE ||
+    if (!operation_is(request->method, OP_IS_NUMBERED) || request->method == OP_SESSION_CLOSE ||
         !lease_session_get(s->state, request->session, &session) ||
         lease_is_retry(s->state, request->session, request->request)) {
         return false;
     }
-    return operation_is(request->op, OP_FREES)
+    return operation_is(request->method, OP_FREES)
                ? session.held == 0 && session.waiting == 0 && session.opens == 0
                : !any_operation(s, request, deletes_or_revokes);
 }
 
-bool shortage_refuses(struct service *s, const struct service_request *request,
+bool shortage_refuses(struct service *s, const struct wire_request *request,
                       unsigned forbidding)
 {
     if ((s->cell_shortages & forbidding & DISK) != 0) {
@@ -288,11 +288,11 @@ bool shortage_refuses(struct service *s, const struct service_request *request,
     }
     const bool privileged = is_privileged(s, request);
     const bool grows = (forbidding & PAXOS_MEMORY_LOW) != 0;
-    const struct verdict v = judge(s, request->principal, privileged);
+    const struct verdict v = judge(s, request->caller.principal, privileged);
     const char *detail = NULL;
     if (v.has_large_sessions && (forbidding != 0 || enlarges_session(s, request))) {
         detail = TOO_MANY_SESSIONS;
-    } else if (grows && (request->op == OP_GROUP_ORDER || request->op == OP_ZNODE_ORDER)) {
+    } else if (grows && (request->method == OP_GROUP_ORDER || request->method == OP_ZNODE_ORDER)) {
         detail = NULL; /* Moves and imports are large, and count for other users. */
     } else if (grows && (v.is_large ||
                          (!privileged && any_operation(s, request, enlarges_large_user)))) {

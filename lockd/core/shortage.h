@@ -33,7 +33,7 @@ bool shortage_is_caused_by(const struct service *s, uint64_t bytes);
 
 /* Refuses the command if one of the shortages `forbidding` applies to its client, or if it would
  * add to sessions that are the cause of a shortage.  Returns true if it has replied. */
-bool shortage_refuses(struct service *s, const struct service_request *request,
+bool shortage_refuses(struct service *s, const struct wire_request *request,
                       unsigned forbidding);
 
 #endif

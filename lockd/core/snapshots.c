@@ -138,7 +138,7 @@ static struct backup *unused_backup(struct service *s)
     return NULL;
 }
 
-void backup_request(struct service *s, const struct service_request *request)
+void backup_request(struct service *s, const struct wire_request *request)
 {
     struct backup *backup = unused_backup(s);
     if (!operators_admit(s, request)) {
@@ -159,13 +159,13 @@ void backup_request(struct service *s, const struct service_request *request)
         return;
     }
     backup->busy = true;
-    backup->client = request->client;
-    backup->tag = request->tag;
+    backup->client = request->caller.client;
+    backup->tag = request->caller.tag;
     backup->at = request->part_at;
     backup->max_level = request->max_level;
-    backup->identified = request->identified;
+    backup->identified = request->caller.identified;
     struct writer principal = writer_over(backup->principal, sizeof backup->principal);
-    write_raw(&principal, request->principal.data, request->principal.size);
+    write_raw(&principal, request->caller.principal.data, request->caller.principal.size);
     backup->principal_size = (uint8_t)principal.size;
     struct wrapped_cursor place = {.source = request->part_at};
     (void)wrapped_cursor_decode(&request->part_at, &place);
@@ -224,12 +224,12 @@ static void answer_backup(struct service *s, struct backup *backup,
 {
     backup->busy = false;
     /* The piece may be of a later state than the one that has admitted the request. */
-    const struct service_request request = {
-        .client = backup->client,
-        .tag = backup->tag,
-        .op = OP_CELL_BACKUP,
-        .principal = bytes_of(backup->principal, backup->principal_size),
-        .identified = backup->identified,
+    const struct wire_request request = {
+        .caller.client = backup->client,
+        .caller.tag = backup->tag,
+        .method = OP_CELL_BACKUP,
+        .caller.principal = bytes_of(backup->principal, backup->principal_size),
+        .caller.identified = backup->identified,
     };
     if (backup->client == 0 || !operators_admit(s, &request)) {
         return;

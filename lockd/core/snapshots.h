@@ -16,7 +16,7 @@ paxos_slot tail_trim(const struct service *s, paxos_slot durable_everywhere);
 
 /* Requests the pieces that paxos needs for peers. */
 void pieces_for_peers(struct service *s, const struct paxos_ready *ready);
-void backup_request(struct service *s, const struct service_request *request);
+void backup_request(struct service *s, const struct wire_request *request);
 void backups_forget(struct service *s);
 
 /* The pieces to be read from disk.  Borrowed until snapshots_recycle(). */

@@ -65,17 +65,17 @@ bool guard_path(const struct service *s, const struct lease_guard *named,
              (ret_guard->path.data = named->path.data) != NULL));
 }
 
-static const struct service_request *operation_at(const struct service_txn *txn, uint32_t index)
+static const struct wire_request *operation_at(const struct wire_txn *txn, uint32_t index)
 {
     return index < txn->then_count ? &txn->then[index] : &txn->otherwise[index - txn->then_count];
 }
 
-static bool needs_ephemeral_level(const struct service_request *request)
+static bool needs_ephemeral_level(const struct wire_request *request)
 {
     bool needs = request->parents || request->replace ||
-                 (request->op == OP_LOCK_ACQUIRE && request->ephemeral);
-    if (request->op == OP_NODE_TXN) {
-        const struct service_txn *txn = request->txn;
+                 (request->method == OP_LOCK_ACQUIRE && request->ephemeral);
+    if (request->method == OP_NODE_TXN) {
+        const struct wire_txn *txn = &request->txn;
         for (uint32_t i = 0; i < txn->then_count + txn->otherwise_count; i++) {
             needs = needs || operation_at(txn, i)->parents;
         }
@@ -83,33 +83,33 @@ static bool needs_ephemeral_level(const struct service_request *request)
     return needs;
 }
 
-bool needs_newer_members(const struct service *s, const struct service_request *request)
+bool needs_newer_members(const struct service *s, const struct wire_request *request)
 {
-    if (request->op == OP_SESSION_BIND) {
+    if (request->method == OP_SESSION_BIND) {
         return s->level < PAXOS_LEVEL_GROUPS;
     }
-    if (request->op == OP_SESSION_END) {
+    if (request->method == OP_SESSION_END) {
         return s->level < PAXOS_LEVEL_ENDING;
     }
     if (s->level < PAXOS_LEVEL_EPHEMERAL && needs_ephemeral_level(request)) {
         return true;
     }
     return LEASE_COMMAND_VERSION - s->versions_back < LEASE_VERSION_TRANSACTIONS &&
-           (request->op == OP_NODE_TXN || request->guard.path.data != NULL ||
+           (request->method == OP_NODE_TXN || request->guard.path.data != NULL ||
             request->ttl_ms != 0 || request->sequential || request->places != 0 ||
             request->sets_quota ||
             (request->kind == LEASE_DIRECTORY &&
-             (request->op == OP_NODE_PUT || request->content.size > 0)));
+             (request->method == OP_NODE_PUT || request->content.size > 0)));
 }
 
-bool txn_grows(const struct service *s, const struct service_request *request)
+bool txn_grows(const struct service *s, const struct wire_request *request)
 {
-    const struct service_txn *txn = request->txn;
+    const struct wire_txn *txn = &request->txn;
     for (uint32_t i = 0; i < txn->then_count + txn->otherwise_count; i++) {
-        const struct service_request *operation = operation_at(txn, i);
-        if ((operation_is(operation->op, OP_GROWS) &&
-             !access_may_revoke(s, request->principal, operation)) ||
-            (operation->op == OP_NODE_GET && request->session != 0)) {
+        const struct wire_request *operation = operation_at(txn, i);
+        if ((operation_is(operation->method, OP_GROWS) &&
+             !access_may_revoke(s, request->caller.principal, operation)) ||
+            (operation->method == OP_NODE_GET && request->session != 0)) {
             return true;
         }
     }
@@ -170,7 +170,7 @@ static bool encode_condition(const struct service *s, const struct lease_conditi
 }
 
 static enum service_outcome encode_operation(const struct service *s,
-                                             const struct service_request *request,
+                                             const struct wire_request *request,
                                              struct writer *w, struct bytes *ret_name)
 {
     struct bytes path;
@@ -193,10 +193,10 @@ static enum service_outcome encode_operation(const struct service *s,
     return SERVICE_DONE;
 }
 
-enum service_outcome txn_encode(struct service *s, const struct service_request *request,
+enum service_outcome txn_encode(struct service *s, const struct wire_request *request,
                                 struct bytes *ret_body, struct bytes *ret_name)
 {
-    const struct service_txn *txn = request->txn;
+    const struct wire_txn *txn = &request->txn;
     *ret_name = bytes_of(NULL, 0);
     if (txn->conditions_count + txn->then_count + txn->otherwise_count > LEASE_TXN_MAX) {
         return SERVICE_TOO_LARGE;

@@ -14,17 +14,17 @@ bool guard_path(const struct service *s, const struct lease_guard *named,
                 struct lease_guard *ret_guard);
 
 /* Returns whether the request needs a command that some replicas of the cell don't support yet. */
-bool needs_newer_members(const struct service *s, const struct service_request *request);
+bool needs_newer_members(const struct service *s, const struct wire_request *request);
 
 /* Encodes a transaction's conditions and operations into `ret_body`, which is valid until the
  * next call.  Returns SERVICE_DONE, or the reason why the transaction can't be proposed.  For
  * an invalid name, `ret_name` is that name. */
-enum service_outcome txn_encode(struct service *s, const struct service_request *request,
+enum service_outcome txn_encode(struct service *s, const struct wire_request *request,
                                 struct bytes *ret_body, struct bytes *ret_name);
 
 /* Returns whether a transaction may need additional storage.  A GET within a session counts,
  * because its result is stored until the client acknowledges it.  A revocation doesn't. */
-bool txn_grows(const struct service *s, const struct service_request *request);
+bool txn_grows(const struct service *s, const struct wire_request *request);
 
 /* Estimates how many KiB of content a transaction returns, assuming that its files don't change
  * before it is applied.  A retry's stored results count, too.  This is a cost of the command: each

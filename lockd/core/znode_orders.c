@@ -15,24 +15,24 @@
 static_assert(ZNODE_QUERY_MAX / 2 < UINT16_MAX, "half a query fits a name of a waiting read");
 
 /* A waiting read has two adjacent names, and a query may be too large for one. */
-static void request_query(struct service *s, const struct service_request *request)
+static void request_query(struct service *s, const struct wire_request *request)
 {
-    const struct bytes query = request->order;
+    const struct bytes query = request->content;
     const size_t half = query.size / 2;
-    struct service_request own = *request;
+    struct wire_request own = *request;
     own.after = bytes_of(query.data + half, query.size - half);
     read_request(s, s->now_ms, &own, bytes_of(query.data, half));
 }
 
-void znode_orders_request(struct service *s, const struct service_request *request)
+void znode_orders_request(struct service *s, const struct wire_request *request)
 {
     struct znode_query query;
-    const bool is_query = request->op == OP_ZNODE_QUERY;
+    const bool is_query = request->method == OP_ZNODE_QUERY;
     if (!operators_admit_at_master(s, request)) {
         return;
     }
-    if (is_query ? !znode_query_decode(request->order, &query)
-                 : !znode_order_is_import(request->order)) {
+    if (is_query ? !znode_query_decode(request->content, &query)
+                 : !znode_order_is_import(request->content)) {
         reply_to(s, request, SERVICE_BAD_ORDER)->detail =
             "the content must be an order for znode.order, and a query for znode.query; use the "
             "lockctl of this release";

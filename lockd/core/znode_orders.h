@@ -10,7 +10,7 @@
 #include "lockd/core/core.h"
 
 /* Handles OP_ZNODE_ORDER or OP_ZNODE_QUERY. */
-void znode_orders_request(struct service *s, const struct service_request *request);
+void znode_orders_request(struct service *s, const struct wire_request *request);
 
 /* Completes the reply to an order that has just been applied. */
 void znode_orders_answer(struct service *s, struct service_reply *reply);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * gateway.c -- translates requests and replies; see gateway.h.
+ * gateway.c -- translates replies; see gateway.h.
  */
 #include "lockd/gateway/internal.h"
 
@@ -28,52 +28,6 @@ struct gateway *gateway_new(const struct gateway_config *config)
 void gateway_free(struct gateway *g)
 {
     free(g);
-}
-
-/* ----------------------------------------------------------------- requests */
-
-/* Takes the requested level of a read, and whether the session caches the result. */
-static void take_read(const struct wire_request *in, struct service_request *out)
-{
-    assert(in->read_wait_ms <= WIRE_READ_WAIT_MS_MAX && in->max_age_ms <= WIRE_AGE_MS_MAX);
-    out->level = (enum wire_level)in->level;
-    out->min_revision = in->min_revision;
-    out->max_age_ms = (uint32_t)in->max_age_ms;
-    out->cache = in->cache;
-    out->leader = in->leader;
-    out->cache_number = in->cache_number;
-    if (in->level == WIRE_SEQUENTIAL) {
-        out->wait_ms = (uint32_t)in->read_wait_ms;
-    }
-}
-
-void gateway_request(struct gateway *g, const struct wire_request *in, uint64_t client,
-                     uint64_t tag, const char *principal, struct service_request *ret_request)
-{
-    *ret_request = (struct service_request){
-        .client = client,
-        .tag = tag,
-        .op = in->method,
-        .principal = bytes_of(principal, strlen(principal)),
-        .name = in->name,
-        .kind = in->kind,
-        .ephemeral = in->ephemeral,
-        .replace = in->replace,
-        .content = in->has_content ? in->content : bytes_of(NULL, 0),
-        .if_generation = in->if_generation,
-        .if_instance = in->if_instance,
-        .after = in->after,
-        .limit = in->limit,
-        .ticket = {.number = in->ticket.number, .secret = in->ticket.secret},
-    };
-    gateway_take_write(in, ret_request);
-    gateway_take_session(g, in, ret_request);
-    take_read(in, ret_request);
-    gateway_take_watches(g, in, ret_request);
-    gateway_take_member(in, ret_request);
-    if (in->method == OP_NODE_TXN) {
-        gateway_take_txn(g, in, ret_request);
-    }
 }
 
 /* ------------------------------------------------------------------- errors */

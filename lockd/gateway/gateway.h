@@ -2,8 +2,8 @@
  *
  * gateway.h -- translates between the client protocol and the service.
  *
- * Only the gateway depends on both, so that either can change without the other.  It translates
- * requests, replies and events, and maps the refusals of the service to wire errors.
+ * The service takes requests as they are parsed.  The gateway translates its replies and events:
+ * it builds full names, maps refusals to wire errors, and words their messages.
  */
 #ifndef LOCKD_GATEWAY_GATEWAY_H
 #define LOCKD_GATEWAY_GATEWAY_H
@@ -49,11 +49,11 @@ struct gateway;
 struct gateway *gateway_new(const struct gateway_config *config);
 void gateway_free(struct gateway *g);
 
-/* Translates a request for the service.  `principal` is that of the connection.  The result
- * borrows from `in` and, until the next request, from `g`.  For session.open the session's id
- * is made here. */
-void gateway_request(struct gateway *g, const struct wire_request *in, uint64_t client,
-                     uint64_t tag, const char *principal, struct service_request *ret_request);
+/* Completes a parsed request for the service: adds its caller and, for session.open, the new
+ * session's id and secret, because the core has no randomness.  The result borrows from the
+ * arguments and, until the next request or reply, from `g`. */
+void gateway_request(struct gateway *g, const struct wire_request *parsed,
+                     struct wire_caller caller, struct wire_request *ret_request);
 
 /* Translates the service's reply to a client whose port has this principal, all but the id.  The
  * result borrows from `in` and, until the next reply, from `g`. */

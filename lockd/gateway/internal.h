@@ -2,13 +2,13 @@
  *
  * internal.h -- what the files of the gateway share.
  *
- * gateway_take_*() fill in a request for the service, gateway_put_*() a reply on the wire.
+ * The functions gateway_put_*() fill in a reply on the wire.
  *
- *     gateway.c   requests, refusals, and results about nodes
+ *     gateway.c   refusals, and results about nodes
  *     lock.c      sessions and their secrets, locks and their holders
- *     txn.c       transactions, conditions on locks, quotas
- *     watch.c     watches and events
- *     member.c    members, transfers, backups
+ *     txn.c       transactions, quotas
+ *     watch.c     events
+ *     member.c    changes of the members, backups
  *     group.c     directions to other cells of a group
  *     status.c    cell.status and cell.overview
  */
@@ -33,14 +33,6 @@ struct gateway {
     struct gateway_config config;
     uint64_t key[2][2]; /* For session secrets; random for each process. */
     uint32_t ids_derived; /* Sessions whose ids came from `key`, because getrandom() failed. */
-
-    /* For the request that is being translated. */
-    struct lease_range acks[LEASE_ACK_RANGES_MAX];
-    struct wire_watch watches[WIRE_WATCHES_MAX];
-    struct service_txn txn;
-    struct lease_condition conditions[LEASE_TXN_MAX];
-    struct service_request operations[LEASE_TXN_MAX];
-    struct wire_partner partners[GROUP_CELLS_MAX];
 
     /* For the last reply or event.  Untouched pages take up no memory. */
     const char *cell; /* Follows "/ls/" in full names: the cell's name, or its group's. */
@@ -81,9 +73,7 @@ static inline void gateway_set_cell(struct gateway *g, const char *group)
 /* False: there are no random numbers. */
 bool gateway_make_key(struct gateway *g);
 
-/* Fields that only requests and replies about sessions and locks have. */
-void gateway_take_session(struct gateway *g, const struct wire_request *in,
-                          struct service_request *out);
+/* Fields that only replies about sessions and locks have. */
 void gateway_put_session(struct gateway *g, const struct service_reply *in,
                          struct wire_reply *out);
 void gateway_put_acquired(struct gateway *g, const struct service_reply *in,
@@ -100,10 +90,6 @@ struct bytes gateway_name(const struct gateway *g, struct bytes path,
 
 /* ----------------------------------------------------------- txn.c */
 
-/* What writes have as requests and as operations of a transaction. */
-void gateway_take_write(const struct wire_request *in, struct service_request *out);
-void gateway_take_txn(struct gateway *g, const struct wire_request *in,
-                      struct service_request *out);
 void gateway_put_txn(struct gateway *g, const struct service_reply *in, struct wire_reply *out);
 
 /* The metadata that only few nodes have. */
@@ -123,14 +109,8 @@ void gateway_put_exceeded(struct gateway *g, const struct service_exceeded *in,
 void gateway_put_reason(struct gateway *g, const struct service_reply *in,
                         struct wire_reply *out);
 
-/* ---------------------------------------------------------- watch.c */
-
-void gateway_take_watches(struct gateway *g, const struct wire_request *in,
-                          struct service_request *out);
-
 /* --------------------------------------------------------- member.c */
 
-void gateway_take_member(const struct wire_request *in, struct service_request *out);
 void gateway_put_part(struct gateway *g, const struct service_reply *in,
                       struct wire_reply *out);
 void gateway_put_not_possible(enum paxos_rc rc, struct wire_reply *out);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * lock.c -- translates requests and replies about sessions and locks.
+ * lock.c -- makes the keys of sessions, and translates replies about sessions and locks.
  *
  * A session's secret is a keyed hash of its id.  The key is random and belongs to this process.
  * So nothing has to be stored between session.open and its reply, and a client that has seen
@@ -54,6 +54,17 @@ static struct bytes secret_of(struct gateway *g, uint64_t session)
     return (struct bytes){.chars = g->secret, .size = WIRE_SECRET};
 }
 
+void gateway_request(struct gateway *g, const struct wire_request *parsed,
+                     struct wire_caller caller, struct wire_request *ret_request)
+{
+    *ret_request = *parsed;
+    ret_request->caller = caller;
+    if (parsed->method == OP_SESSION_OPEN) {
+        ret_request->session = new_session(g);
+        ret_request->secret = secret_of(g, ret_request->session);
+    }
+}
+
 void gateway_put_session(struct gateway *g, const struct service_reply *in,
                          struct wire_reply *out)
 {
@@ -62,50 +73,6 @@ void gateway_put_session(struct gateway *g, const struct service_reply *in,
     out->secret = secret_of(g, in->session);
     out->lease_ms = in->lease_ms;
     out->cache_ms = in->cache_ms;
-}
-
-/* ----------------------------------------------------------------- requests */
-
-static void take_acks(struct gateway *g, const struct wire_request *in,
-                      struct service_request *out)
-{
-    assert(in->acks_count <= LEASE_ACK_RANGES_MAX);
-    for (uint32_t i = 0; i < in->acks_count; i++) {
-        g->acks[i] = (struct lease_range){.first = in->acks[i].first, .last = in->acks[i].last};
-    }
-    out->ack_floor = in->ack_floor;
-    out->acks = g->acks;
-    out->acks_count = in->acks_count;
-}
-
-void gateway_take_session(struct gateway *g, const struct wire_request *in,
-                          struct service_request *out)
-{
-    if (in->method == OP_SESSION_OPEN) {
-        out->session = new_session(g);
-        out->secret = secret_of(g, out->session);
-    } else if (in->has_session) {
-        out->session = in->session;
-        out->secret = in->secret;
-    }
-    out->request = in->request;
-    take_acks(g, in, out);
-    out->lease_ms = (uint32_t)in->lease_ms;
-    out->label = in->label;
-    out->mode = in->mode == LEASE_SHARED || in->places != 0 ? LEASE_SHARED : LEASE_EXCLUSIVE;
-    out->wait = in->wait_ms != 0;
-    out->wait_ms = in->wait_ms == WIRE_FOR_EVER ? 0 : (uint32_t)in->wait_ms;
-    out->create = in->create;
-    out->delay_ms = (uint32_t)in->delay_ms;
-    out->handle = in->handle;
-    out->token = in->token;
-    out->places = (uint32_t)in->places;
-    out->cancel = in->cancel;
-    out->page_cursor = in->page_cursor;
-    out->skip = in->skip;
-    out->cell = in->cell;
-    out->partner = in->partner;
-    out->target_session = in->subject;
 }
 
 /* -------------------------------------------------------------------- locks */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * member.c -- translates changes of the members, transfers and backups.
+ * member.c -- translates the replies to changes of the members, and pieces of backups.
  */
 #include "lockd/gateway/internal.h"
 
@@ -8,7 +8,6 @@
 
 static_assert((int)WIRE_ADDRESS_MAX == (int)PAXOS_ADDRESS_MAX - 1,
               "paxos/ accepts what the parser accepts");
-static_assert((int)WIRE_CURSOR_MAX == (int)PAXOS_CURSOR_MAX, "the same for places in a snapshot");
 static_assert((paxos_id)WIRE_REPLICA_MAX == WIRE_REPLICA_MAX, "the same for ids");
 
 /* A piece has up to PAXOS_PART_BYTES beyond its first row.  ROW_MAX is the content of the
@@ -16,35 +15,6 @@ static_assert((paxos_id)WIRE_REPLICA_MAX == WIRE_REPLICA_MAX, "the same for ids"
 enum { ROW_MAX = LEASE_CONTENT_MAX + 32 * 1024, REPLY_MAX = 4096 /* JSON around the data. */ };
 static_assert((PAXOS_PART_BYTES + ROW_MAX + 2) / 3 * 4 + REPLY_MAX <= WIRE_LINE_MAX,
               "the largest piece fits into a line");
-
-/* ----------------------------------------------------------------- requests */
-
-void gateway_take_member(const struct wire_request *in, struct service_request *out)
-{
-    assert(in->replica <= WIRE_REPLICA_MAX && in->at.size <= PAXOS_CURSOR_MAX);
-    out->replica = (paxos_id)in->replica;
-    out->read_replica = in->read_replica;
-    out->history_bytes = in->history_bytes;
-    out->sets_quota = in->sets_quota;
-    out->owner = in->principal;
-    out->quota_nodes = in->quota_nodes;
-    out->quota_bytes = in->quota_bytes;
-    out->address = in->address;
-    out->max_level = in->max_level;
-    out->stored_age_ms = in->stored_age_ms;
-    out->part_slot = in->slot;
-    out->part_at.size = in->at.size;
-    memcpy(out->part_at.bytes, in->at.bytes, sizeof in->at.bytes);
-}
-
-/* ------------------------------------------------------------------ results */
-
-static struct wire_snapshot_cursor place_of(const struct paxos_cursor *cursor)
-{
-    struct wire_snapshot_cursor place = {.size = cursor->size};
-    memcpy(place.bytes, cursor->bytes, sizeof cursor->bytes);
-    return place;
-}
 
 void gateway_put_part(struct gateway *g, const struct service_reply *in, struct wire_reply *out)
 {
@@ -58,8 +28,8 @@ void gateway_put_part(struct gateway *g, const struct service_reply *in, struct 
         .position = part->position,
         .digest = part->digest,
         .members_number = part->members.number,
-        .at = place_of(&part->at),
-        .next = place_of(&part->next),
+        .at = part->at,
+        .next = part->next,
         .total = part->total,
         .cell_level = part->members.level,
         .wrapped = in->wrapped,

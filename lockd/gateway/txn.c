@@ -1,89 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * txn.c -- translates transactions, conditions on locks, and quotas.
+ * txn.c -- translates the results of transactions, and explains refusals by them and by quotas.
  */
 #include "lockd/gateway/internal.h"
 
 #include <assert.h>
 #include <stdio.h>
-
-/* ----------------------------------------------------------------- requests */
-
-static struct lease_guard guard_of(const struct lease_guard *guard)
-{
-    return (struct lease_guard){
-        .path = guard->path,
-        .token = guard->token,
-        .mode = guard->token == 0
-                    ? (enum lease_mode)0
-                    : (guard->mode == LEASE_SHARED ? LEASE_SHARED : LEASE_EXCLUSIVE),
-    };
-}
-
-void gateway_take_write(const struct wire_request *in, struct service_request *out)
-{
-    for (unsigned i = 0; i < LEASE_RIGHTS; i++) {
-        out->acl[i] = in->acl[i];
-    }
-    out->guard = guard_of(&in->guard);
-    out->ttl_ms = in->ttl_ms;
-    out->sequential = in->sequential;
-    out->parents = in->parents;
-    out->at_root = in->at_root;
-}
-
-static void take_operation(const struct wire_request *in, struct service_request *out)
-{
-    *out = (struct service_request){
-        .op = in->method,
-        .name = in->name,
-        .kind = in->kind,
-        .content = in->has_content ? in->content : bytes_of(NULL, 0),
-        .if_generation = in->if_generation,
-        .if_instance = in->if_instance,
-    };
-    gateway_take_write(in, out);
-}
-
-void gateway_take_txn(struct gateway *g, const struct wire_request *in,
-                      struct service_request *out)
-{
-    const uint32_t operations = in->then_count + in->otherwise_count;
-    assert(in->conditions_count + operations <= LEASE_TXN_MAX);
-    for (uint32_t i = 0; i < in->conditions_count; i++) {
-        const struct lease_condition *condition = &in->conditions[i];
-        g->conditions[i] = (struct lease_condition){
-            .test = (enum lease_test)condition->test,
-            .path = condition->path,
-            .number = condition->number,
-            .content = condition->content,
-            .guard = guard_of(&condition->guard),
-        };
-    }
-    for (uint32_t i = 0; i < operations; i++) {
-        take_operation(i < in->then_count ? &in->then[i] : &in->otherwise[i - in->then_count],
-                       &g->operations[i]);
-    }
-    assert(in->partners_count <= GROUP_CELLS_MAX);
-    for (uint32_t i = 0; i < in->partners_count; i++) {
-        const struct wire_partner *partner = &in->partners[i];
-        g->partners[i] = (struct wire_partner){.cell = partner->cell,
-                                                  .session = partner->session,
-                                                  .secret = partner->secret};
-    }
-    g->txn = (struct service_txn){
-        .conditions = g->conditions,
-        .conditions_count = in->conditions_count,
-        .then = g->operations,
-        .then_count = in->then_count,
-        .otherwise = g->operations + in->then_count,
-        .otherwise_count = in->otherwise_count,
-        .coordinating_name = in->home,
-        .partners = g->partners,
-        .partners_count = in->partners_count,
-    };
-    out->txn = &g->txn;
-}
 
 /* ------------------------------------------------------------------ results */
 

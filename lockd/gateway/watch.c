@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * watch.c -- translates watches and events.
+ * watch.c -- translates events.
  */
 #include "lockd/gateway/internal.h"
 
@@ -8,37 +8,6 @@
 
 static_assert((int)WIRE_INVALIDATE_MAX <= (int)LEASE_LIST_MAX,
               "there is room for the names of an invalidation");
-
-/* ----------------------------------------------------------------- requests */
-
-void gateway_take_watches(struct gateway *g, const struct wire_request *in,
-                          struct service_request *out)
-{
-    assert(in->watches_count <= WIRE_WATCHES_MAX);
-    assert(in->unwatch_count <= WIRE_WATCHES_MAX);
-    for (uint32_t i = 0; i < in->watches_count; i++) {
-        const struct wire_watch *w = &in->watches[i];
-        g->watches[i] = (struct wire_watch){
-            .watch = w->watch,
-            .name = w->name,
-            .scope = (enum wire_scope)w->scope,
-            .watched = w->watched,
-            .from = w->from,
-            .if_instance = w->if_instance,
-            .content = w->content,
-            .old = w->old,
-            .each = w->each,
-            .has_cursor = w->has_cursor,
-            .cursor = w->cursor,
-        };
-    }
-    out->watches = g->watches;
-    out->watches_count = in->watches_count;
-    out->removed_watches = in->removed_watches;
-    out->unwatch_count = in->unwatch_count;
-}
-
-/* ------------------------------------------------------------------- events */
 
 static enum wire_change change_of(enum lease_change change)
 {

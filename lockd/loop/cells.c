@@ -271,9 +271,9 @@ bool loop_take_from_replica(struct loop *l, uint64_t now_ms, uint64_t client, ui
     } else {
         audit_ignore(l->audit, client, tag, request);
     }
-    struct service_request decoded;
-    gateway_request(l->gateway, request, client, tag, LEASE_ROOT, &decoded);
-    service_request(l->service, now_ms, &decoded);
+    struct wire_request completed;
+    gateway_request(l->gateway, request, wire_caller_of(client, tag, LEASE_ROOT), &completed);
+    service_request(l->service, now_ms, &completed);
     return true;
 }
 

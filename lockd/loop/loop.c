@@ -32,7 +32,6 @@ static void on_client_request(void *context, uint64_t now_ms, uint64_t client,
                               uint64_t plain_tag, const struct wire_request *request)
 {
     struct loop *l = context;
-    struct service_request decoded;
     const uint64_t tag = meter_stamp(plain_tag, l->now_us);
     if (request->method == OP_GROUP_RELAY) {
         loop_take_relay(l, now_ms, client, tag, request);
@@ -51,13 +50,15 @@ static void on_client_request(void *context, uint64_t now_ms, uint64_t client,
     if (!loop_admit(l, now_ms, client, tag, principal, request)) {
         return;
     }
-    gateway_request(l->gateway, request, client, tag, principal, &decoded);
+    struct wire_caller caller = wire_caller_of(client, tag, principal);
     /* An identity has a buffer of its own, even if it has the name of its port. */
-    decoded.identified = principal != clients_port_principal(l->clients, client);
+    caller.identified = principal != clients_port_principal(l->clients, client);
+    struct wire_request completed;
+    gateway_request(l->gateway, request, caller, &completed);
     if (request->method == OP_MEMBER_PROMOTE) {
-        decoded.read_replica = peers_is_read_only(l->peers, decoded.replica);
+        completed.read_replica = peers_is_read_only(l->peers, (paxos_id)request->replica);
     }
-    service_request(l->service, now_ms, &decoded);
+    service_request(l->service, now_ms, &completed);
 }
 
 static void on_client_new(void *context, uint64_t client, const struct address *from)

@@ -36,13 +36,13 @@ static struct call *call_at(struct term *t, uint32_t index)
 
 static void request_locally(struct steward *s, const struct steward_call *call)
 {
-    const struct service_request request = {.client = SERVICE_STEWARD,
-                                            .tag = call->number,
-                                            .op = call->method,
-                                            .principal = bytes_of(LEASE_ROOT, strlen(LEASE_ROOT)),
-                                            .order = call->order,
-                                            .if_generation = LEASE_ANY,
-                                            .if_instance = LEASE_ANY};
+    const struct wire_request request = {
+        .caller = wire_caller_of(SERVICE_STEWARD, call->number, LEASE_ROOT),
+        .method = call->method,
+        .content = call->order,
+        .if_generation = LEASE_ANY,
+        .if_instance = LEASE_ANY,
+    };
     service_request(s->service, s->now_ms, &request);
 }
 

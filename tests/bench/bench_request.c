@@ -155,8 +155,9 @@ static void parse_line(struct cell *c, const char *text, struct wire_request *re
 
 static void take_request(struct cell *c, const struct wire_request *request)
 {
-    struct service_request translated;
-    gateway_request(c->gateway, request, /* client= */ 1, /* tag= */ 1, "local", &translated);
+    struct wire_request translated;
+    gateway_request(c->gateway, request, wire_caller_of(/* client= */ 1, /* tag= */ 1, "local"),
+                    &translated);
     service_request(c->service, c->now_ms, &translated);
 }
 

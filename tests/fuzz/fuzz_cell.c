@@ -10,12 +10,12 @@
 
 static void send_request(struct cell *c, const struct wire_request *request)
 {
-    struct service_request translated;
+    struct wire_request translated;
     c->requests[c->count].method = request->method;
     c->requests[c->count].id_size = request->id.size;
     memcpy(c->requests[c->count].id, request->id.chars, request->id.size);
-    gateway_request(gateway, request, /* client= */ 1, /* tag= */ c->count++, "local",
-                    &translated);
+    gateway_request(gateway, request,
+                    wire_caller_of(/* client= */ 1, /* tag= */ c->count++, "local"), &translated);
     service_request(c->service, c->now_ms, &translated);
 }
 

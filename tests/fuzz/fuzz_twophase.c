@@ -87,23 +87,23 @@ static void look(void *context, const struct service_output *output)
 
 /* -------------------------------------------------------------------- requests */
 
-static struct service_request request_of(enum operation op)
+static struct wire_request request_of(enum operation op)
 {
-    return (struct service_request){.op = op,
-                                    .client = 1,
-                                    .principal = word("local"),
+    return (struct wire_request){.method = op,
+                                    .caller.client = 1,
+                                    .caller.principal = word("local"),
                                     .secret = word("secret"),
                                     .if_generation = LEASE_ANY,
                                     .if_instance = LEASE_ANY};
 }
 
-static void submit(struct scene *s, struct service_request request)
+static void submit(struct scene *s, struct wire_request request)
 {
     struct cell *c = s->cell;
-    request.tag = c->count++;
-    c->requests[request.tag].method = request.op;
-    c->requests[request.tag].id[0] = '1';
-    c->requests[request.tag].id_size = 1;
+    request.caller.tag = c->count++;
+    c->requests[request.caller.tag].method = request.method;
+    c->requests[request.caller.tag].id[0] = '1';
+    c->requests[request.caller.tag].id_size = 1;
     service_request(c->service, c->now_ms, &request);
 }
 
@@ -139,10 +139,10 @@ static struct lease_condition pick_condition(struct scene *s, bool as_path)
     return c;
 }
 
-static struct service_request pick_write(struct scene *s)
+static struct wire_request pick_write(struct scene *s)
 {
     const struct lease_command c = pick_operation(s, /* as_path= */ false);
-    struct service_request request = request_of(c.type == LEASE_CMD_PUT      ? OP_NODE_PUT
+    struct wire_request request = request_of(c.type == LEASE_CMD_PUT      ? OP_NODE_PUT
                                                 : c.type == LEASE_CMD_CREATE ? OP_NODE_CREATE
                                                 : c.type == LEASE_CMD_DELETE ? OP_NODE_DELETE
                                                 : c.type == LEASE_CMD_GET    ? OP_NODE_GET
@@ -159,7 +159,7 @@ static struct service_request pick_write(struct scene *s)
 }
 
 /* Its number is sometimes that of an earlier request. */
-static void submit_in_session(struct scene *s, struct service_request request, uint64_t session)
+static void submit_in_session(struct scene *s, struct wire_request request, uint64_t session)
 {
     const uint32_t back = pick(s->input, 16);
     request.session = session;
@@ -171,8 +171,8 @@ static void submit_in_session(struct scene *s, struct service_request request, u
 static void send_txn(struct scene *s)
 {
     struct lease_condition conditions[LIST_MAX];
-    struct service_request operations[2 * LIST_MAX];
-    struct service_txn txn = {.conditions = conditions, .then = operations};
+    struct wire_request operations[2 * LIST_MAX];
+    struct wire_txn txn = {.conditions = conditions, .then = operations};
     txn.conditions_count = pick(s->input, LIST_MAX);
     txn.then_count = pick(s->input, LIST_MAX);
     txn.otherwise_count = pick(s->input, LIST_MAX);
@@ -183,8 +183,8 @@ static void send_txn(struct scene *s)
     for (uint32_t i = 0; i < txn.then_count + txn.otherwise_count; i++) {
         operations[i] = pick_write(s);
     }
-    struct service_request request = request_of(OP_NODE_TXN);
-    request.txn = &txn;
+    struct wire_request request = request_of(OP_NODE_TXN);
+    request.txn = txn;
     txn.coordinating_name = word(pick(s->input, 4) == 3 ? "" : "/ls/g/a");
     submit_in_session(s, request, pick(s->input, SESSIONS + 1));
 }
@@ -193,18 +193,19 @@ static void send_lock_request(struct scene *s)
 {
     static const enum operation ops[] = {OP_LOCK_ACQUIRE, OP_LOCK_ACQUIRE, OP_NODE_OPEN,
                                          OP_LOCK_CANCEL, OP_SESSION_CLOSE};
-    struct service_request request = request_of(PICK(s, ops));
-    if (request.op == OP_LOCK_ACQUIRE || request.op == OP_NODE_OPEN) {
+    struct wire_request request = request_of(PICK(s, ops));
+    if (request.method == OP_LOCK_ACQUIRE || request.method == OP_NODE_OPEN) {
         request.name = pick_name(s, /* as_path= */ false);
     }
     const uint32_t flags = pick(s->input, 256);
     request.mode = LEASE_EXCLUSIVE;
     request.kind = (flags & 1) == 0 ? LEASE_FILE : LEASE_DIRECTORY;
-    request.ephemeral = request.op == OP_NODE_OPEN || (flags & 4) != 0;
+    request.ephemeral = request.method == OP_NODE_OPEN || (flags & 4) != 0;
     request.parents = (flags & 8) != 0;
-    request.replace = request.op == OP_NODE_OPEN && request.kind == LEASE_FILE && (flags & 4) != 0;
+    request.replace = request.method == OP_NODE_OPEN && request.kind == LEASE_FILE &&
+        (flags & 4) != 0;
     request.create = true;
-    request.wait = true;
+    request.wait_ms = WIRE_FOR_EVER;
     request.delay_ms = (flags & 2) == 0 ? 0 : 500;
     request.cancel = 1 + (flags >> 2);
     submit_in_session(s, request, 1 + pick(s->input, SESSIONS));
@@ -218,7 +219,7 @@ static void order(struct scene *s, struct group_order order)
     struct writer w = writer_over(space, sizeof space);
     order.cell = s->id;
     group_order_encode(&order, &w);
-    struct service_request request = request_of(OP_GROUP_ORDER);
+    struct wire_request request = request_of(OP_GROUP_ORDER);
     request.content = bytes_of(space, w.size);
     submit(s, request);
     settle(s->cell);
@@ -442,7 +443,7 @@ static void begin(struct scene *s)
     seal(s, /* cells= */ 3);
     open_seal(s);
     assert(lease_group_map(s->cell->second) != NULL);
-    struct service_request request = request_of(OP_NODE_CREATE);
+    struct wire_request request = request_of(OP_NODE_CREATE);
     request.name = word("/ls/g/a");
     request.kind = LEASE_DIRECTORY;
     submit(s, request);

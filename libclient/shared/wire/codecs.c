@@ -102,9 +102,9 @@ const struct wire_codec wire_ticket_codec = {
 static void print_cursor(struct wire_buffer *b, const struct wire_field *field,
                          const void *record)
 {
-    const struct wire_snapshot_cursor *cursor = wire_at(record, field->member);
-    assert(cursor->size <= WIRE_CURSOR_MAX);
-    char digits[2 * WIRE_CURSOR_MAX];
+    const struct paxos_cursor *cursor = wire_at(record, field->member);
+    assert(cursor->size <= PAXOS_CURSOR_MAX);
+    char digits[2 * PAXOS_CURSOR_MAX];
     hex_encode(cursor->bytes, cursor->size, digits);
     wire_put_plain_string(b, bytes_of(digits, 2 * (size_t)cursor->size));
 }
@@ -112,13 +112,13 @@ static void print_cursor(struct wire_buffer *b, const struct wire_field *field,
 static bool parse_cursor(const struct wire_value *value, const struct wire_field *field,
                          void *record)
 {
-    struct wire_snapshot_cursor *cursor = wire_at(record, field->member);
+    struct paxos_cursor *cursor = wire_at(record, field->member);
     struct bytes text;
     if (!wire_json_text(value, &text) || text.size % 2 != 0 || text.size / 2 < field->min ||
-        text.size / 2 > WIRE_CURSOR_MAX) {
+        text.size / 2 > PAXOS_CURSOR_MAX) {
         return false;
     }
-    *cursor = (struct wire_snapshot_cursor){.size = (uint8_t)(text.size / 2)};
+    *cursor = (struct paxos_cursor){.size = (uint8_t)(text.size / 2)};
     return hex_decode(text.chars, cursor->size, cursor->bytes);
 }
 

@@ -311,7 +311,7 @@ extern const struct wire_words wire_kinds, wire_modes, wire_levels;
 /* "ID-SECRET".  The row's member is the session's id, and its `text` is the secret. */
 extern const struct wire_codec wire_session_key_codec;
 extern const struct wire_codec wire_ticket_codec; /* struct group_ticket. */
-/* struct wire_snapshot_cursor, of at least the row's `min` bytes. */
+/* struct paxos_cursor, of at least the row's `min` bytes. */
 extern const struct wire_codec wire_snapshot_cursor_codec;
 extern const struct wire_codec wire_watch_cursor_codec; /* struct watch_cursor. */
 

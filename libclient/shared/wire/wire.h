@@ -74,104 +74,6 @@ void wire_memory_prefetch(const struct wire_memory *m);
 
 /* ---------------------------------------------------------------- requests */
 
-/* A request of any method.  The tables in requests/ say which methods have which members, and what
- * the members are called in JSON.  A member that is 0 or NULL is not given, unless its comment
- * names a different value for that. */
-struct wire_request {
-    struct bytes id; /* As JSON text: a number, a string or null. */
-    enum operation method;
-    struct bytes name;
-    bool has_content;
-    struct bytes content; /* In the methods of groups: an encoded command or message. */
-    /* The kind of a new node.  NODE_OPEN without a kind requires that the node exists. */
-    enum lease_kind kind;
-    struct lease_guard guard;
-    uint64_t ttl_ms; /* May be LEASE_TTL_NONE. */
-    bool sequential;
-    bool ephemeral;
-    bool parents; /* Also create the missing directories above a new node. */
-    bool at_root; /* In a group: only the root cell may execute it on acl/ or the root. */
-    bool replace; /* NODE_OPEN: take over an existing ephemeral file, and write `content`. */
-    uint64_t if_generation; /* LEASE_ANY: no condition.  NODE_SET_ACL: the ACL generation. */
-    uint64_t if_instance;   /* LEASE_ANY: no condition. */
-    struct bytes after;
-    uint32_t limit;
-
-    /* How new the state must be from which a read is answered. */
-    enum wire_level level;
-    uint64_t min_revision;
-    uint64_t read_wait_ms;
-    uint64_t max_age_ms;
-
-    /* SESSION_OPEN: the session has a cache.  In a read: the session caches the answer. */
-    bool cache;
-    bool leader;           /* NODE_GET: also report the leader of this election. */
-    uint64_t cache_number; /* CACHE_ACK: the last invalidation that is done. */
-
-    /* NODE_SET_ACL: the name of the ACL for each right; "" permits everyone.  A right whose `data`
-     * is NULL keeps its ACL. */
-    struct bytes acl[LEASE_RIGHTS];
-
-    /* For requests of a session: the key that session.open returned, and the numbers by which
-     * the cell recognises a retry. */
-    bool has_session;
-    uint64_t session;
-    struct bytes secret;
-    uint64_t request; /* Every command of a session has a number. */
-    uint64_t ack_floor;
-    struct lease_range acks[LEASE_ACK_RANGES_MAX];
-    uint32_t acks_count;
-
-    uint64_t lease_ms;
-    struct bytes label;
-    enum lease_mode mode; /* LOCK_CHECK: `name`, `mode` and `token` are those of the sequencer. */
-    uint64_t wait_ms;    /* LOCK_ACQUIRE: 0 is a try; WIRE_FOR_EVER if not given. */
-    bool create;
-    uint64_t places; /* The capacity of a semaphore. */
-    uint64_t delay_ms;
-    uint64_t handle;
-    uint64_t token;
-    uint64_t cancel; /* LOCK_CANCEL: `request` of the acquire. */
-    /* Where the next page of locks, sessions or quotas begins, as the previous page states it. */
-    uint64_t page_cursor;
-    uint32_t skip; /* LOCK_LIST with a name: claims to skip. */
-    const struct wire_watch *watches;
-    uint32_t watches_count;
-    const uint64_t *removed_watches;
-    uint32_t unwatch_count; /* Elements of `removed_watches`. */
-
-    uint64_t replica;         /* The member to change, or the master's successor. */
-    struct bytes address; /* MEMBER_ADD: "HOST:PORT" for the new member's peers. */
-    bool read_replica;        /* MEMBER_ADD. */
-    uint64_t history_bytes;
-    /* CELL_CONFIGURE sets the quota of the directory `name` or of `principal`, and not
-     * `history_bytes`. */
-    bool sets_quota;
-    struct bytes principal;
-    uint64_t quota_nodes, quota_bytes; /* LEASE_ANY: no limit. */
-    /* NODE_TXN.  An operation is a request without id, session and level. */
-    const struct lease_condition *conditions;
-    const struct wire_request *then;
-    const struct wire_request *otherwise;
-    uint32_t conditions_count, then_count, otherwise_count;
-    /* For a cross-cell transaction: the client's sessions in the other cells, and the name whose
-     * cell is the coordinator, by default the name of the first operation. */
-    uint32_t partners_count;
-    const struct wire_partner *partners;
-    struct bytes home;
-    uint64_t slot; /* CELL_BACKUP: the snapshot to continue, at the cursor `at`. */
-    struct wire_snapshot_cursor at;
-    uint8_t max_level; /* CELL_BACKUP: the highest cell level that the client can load. */
-    /* CELL_BACKUP: requests no piece, but reports a good backup of this age. */
-    uint32_t stored_age_ms;
-    struct bytes credential; /* CLIENT_IDENTIFY; without it, the client only asks. */
-
-    /* SESSION_BIND: the ids of another cell and of a session there.  Both 0: the binding ends. */
-    uint64_t cell, partner;
-    uint64_t subject; /* The id of the session to end, or of the only session to list. */
-    struct group_ticket ticket;
-};
-
 /* Iterates over the names of a transaction's nodes and locks, beginning with the first operation's
  * node.  `*at` begins as 0.  A name may occur several times.  False: there is no further name. */
 bool wire_txn_next_name(const struct wire_request *txn, uint32_t *at,
@@ -247,7 +149,7 @@ struct wire_snapshot_piece {
     uint64_t slot, position; /* The last command that the state contains. */
     uint64_t digest;         /* Of that state. */
     uint64_t members_number;
-    struct wire_snapshot_cursor at, next; /* `next` is empty in the last piece. */
+    struct paxos_cursor at, next; /* `next` is empty in the last piece. */
     uint64_t total;                       /* Only in the last piece: the sum of all checksums. */
     uint64_t cell_level;                  /* 0: the replica is older than 0.4.0. */
     bool wrapped;                         /* The rows belong to a wrapper. */

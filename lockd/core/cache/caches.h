@@ -26,7 +26,7 @@ uint32_t cache_opened(struct service *s, uint64_t client, uint64_t session, uint
 /* Answers a CACHE_BEGIN after its round. */
 void cache_begun(struct service *s, const struct lease_session *session,
                  struct service_reply *reply);
-void cache_acknowledged(struct service *s, const struct service_request *request);
+void cache_acknowledged(struct service *s, const struct wire_request *request);
 
 /* Adds the turn's invalidations to its events.  Call before any other event is added and before
  * any read is answered. */

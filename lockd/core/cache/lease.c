@@ -263,14 +263,14 @@ void cache_begun(struct service *s, const struct lease_session *session,
     }
 }
 
-void cache_acknowledged(struct service *s, const struct service_request *request)
+void cache_acknowledged(struct service *s, const struct wire_request *request)
 {
     if (s->epoch == 0) {
         reply_to(s, request, SERVICE_NOT_MASTER);
         return;
     }
     struct client_cache *c = client_cache_find(s, request->session);
-    if (c != NULL && c->bound && c->client == request->client) {
+    if (c != NULL && c->bound && c->client == request->caller.client) {
         if (request->cache_number > c->acknowledged) {
             c->acknowledged =
                 request->cache_number < c->number ? request->cache_number : c->number;

@@ -67,8 +67,9 @@ void conflicts_remove(struct service *s, struct coordinated_txn *txn)
 /* Starts a waiting transaction, or drops it if its client is gone or must find another master. */
 static void end_wait(struct service *s, struct coordinated_txn *txn)
 {
-    const struct service_request request = {
-        .client = txn->requester.client, .tag = txn->requester.tag, .op = OP_NODE_TXN};
+    const struct wire_request request = {
+        .caller.client = txn->requester.client, .caller.tag = txn->requester.tag,
+        .method = OP_NODE_TXN};
     if (txn->requester.op == 0 || s->closing) {
         if (txn->requester.op != 0) {
             reply_to(s, &request, SERVICE_NOT_MASTER);
@@ -110,7 +111,7 @@ static void start_original(struct service *s, const struct coordinated_txn *retr
     }
 }
 
-bool conflicts_take(struct service *s, const struct service_request *request,
+bool conflicts_take(struct service *s, const struct wire_request *request,
                     const struct lease_command *txn, const struct lease_command *start,
                     struct coordinated_txn *coordinated)
 {
@@ -124,7 +125,8 @@ bool conflicts_take(struct service *s, const struct service_request *request,
     }
     coordinated->phase = TWOPHASE_WAITING;
     coordinated->requester =
-        (struct pending){.client = request->client, .tag = request->tag, .op = OP_NODE_TXN};
+        (struct pending){.client = request->caller.client, .tag = request->caller.tag,
+                         .op = OP_NODE_TXN};
     struct conflict *conflict = &coordinated->conflict;
     conflict->predecessor = predecessor;
     struct writer w = owned_begin(s, &conflict->start, lease_command_size(start));

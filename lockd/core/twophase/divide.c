@@ -45,10 +45,10 @@ static bool has_several_tops(const struct lease_command *txn)
 /* Finds the top-level name whose cell is to coordinate the transaction.  The client may choose it
  * with the request's JSON member "home"; the default is the top-level name of the first operation.
  * Returns false if the name is invalid, or exists in every cell (such as acl/). */
-static bool find_coordinating_name(const struct service *s, const struct service_txn *txn,
+static bool find_coordinating_name(const struct service *s, const struct wire_txn *txn,
                                    struct bytes *ret_top)
 {
-    const struct service_request *first = txn->then_count > 0 ? txn->then : txn->otherwise;
+    const struct wire_request *first = txn->then_count > 0 ? txn->then : txn->otherwise;
     const bool has_first = txn->then_count + txn->otherwise_count > 0;
     struct bytes path;
     if (!name_path(
@@ -112,7 +112,7 @@ static struct bytes share_for(struct service *s, const struct lease_command *txn
 /* Returns the PREPARE message for a participant, still without the conditions and operations.  The
  * message identifies the client: its principal, its label, and its session in that cell. */
 static struct twophase_message prepare_for(const struct service *s,
-                                           const struct service_request *request,
+                                           const struct wire_request *request,
                                            const struct coordinated_txn *coordinated,
                                            uint64_t cell)
 {
@@ -123,15 +123,15 @@ static struct twophase_message prepare_for(const struct service *s,
                                  .rank = coordinated->rank};
     /* A client is "root" only by connecting to this replica's local socket, which gives it no
      * rights in other cells.  So for root, the PREPARE carries no principal. */
-    if (!group_is_word(request->principal, LEASE_ROOT)) {
-        m.principal = request->principal;
+    if (!group_is_word(request->caller.principal, LEASE_ROOT)) {
+        m.principal = request->caller.principal;
     }
     struct lease_session session;
     if (request->session != 0 && lease_session_get(s->state, request->session, &session)) {
         m.label = session.label;
     }
-    for (uint32_t i = 0; i < request->txn->partners_count; i++) {
-        const struct wire_partner *partner = &request->txn->partners[i];
+    for (uint32_t i = 0; i < request->txn.partners_count; i++) {
+        const struct wire_partner *partner = &request->txn.partners[i];
         if (partner->cell == cell && partner->secret.size <= LEASE_SECRET_MAX) {
             m.session = partner->session;
             lease_secret_hash(partner->secret, m.secret_hash);
@@ -142,7 +142,7 @@ static struct twophase_message prepare_for(const struct service *s,
 
 /* Encodes the PREPARE message for each participant, and keeps it for retransmission.  Returns false
  * if one participant's conditions and operations exceed the size limit. */
-static bool encode_prepares(struct service *s, const struct service_request *request,
+static bool encode_prepares(struct service *s, const struct wire_request *request,
                             const struct lease_command *txn,
                             struct coordinated_txn *coordinated)
 {
@@ -175,7 +175,7 @@ static uint64_t find_silent(struct service *s, const struct coordinated_txn *coo
     return silent;
 }
 
-enum queued divide_start(struct service *s, const struct service_request *request,
+enum queued divide_start(struct service *s, const struct wire_request *request,
                          struct lease_command *start, struct coordinated_txn *coordinated)
 {
     start->twophase.silent_cell = find_silent(s, coordinated);
@@ -196,11 +196,11 @@ enum queued divide_start(struct service *s, const struct service_request *reques
     return queued;
 }
 
-static void start_or_wait(struct service *s, const struct service_request *request,
+static void start_or_wait(struct service *s, const struct wire_request *request,
                           const struct lease_command *txn, struct lease_command *start,
                           struct coordinated_txn *coordinated)
 {
-    coordinated->rank = precedence_rank(s, precedence_key(s, request->client, start));
+    coordinated->rank = precedence_rank(s, precedence_key(s, request->caller.client, start));
     if (start->txn_body.size > TWOPHASE_SHARE_MAX ||
         !encode_prepares(s, request, txn, coordinated)) {
         start->twophase.refusal = LEASE_TOO_LARGE;
@@ -213,7 +213,7 @@ static void start_or_wait(struct service *s, const struct service_request *reque
     }
 }
 
-static void divide(struct service *s, const struct service_request *request,
+static void divide(struct service *s, const struct wire_request *request,
                    const struct lease_command *txn, struct lease_command *command)
 {
     struct division d = {.s = s, .cells = {s->cell_id}, .count = 1};
@@ -244,7 +244,7 @@ static void divide(struct service *s, const struct service_request *request,
     owned_free(s, &room);
 }
 
-bool twophase_request(struct service *s, const struct service_request *request,
+bool twophase_request(struct service *s, const struct wire_request *request,
                       const struct lease_command *txn)
 {
     if (!has_several_tops(txn)) {
@@ -259,9 +259,9 @@ bool twophase_request(struct service *s, const struct service_request *request,
     const enum service_outcome shortage = twophase_shortage(s, txn);
     if (s->level < PAXOS_LEVEL_TWOPHASE) {
         reply_to(s, request, SERVICE_NOT_POSSIBLE)->members_rc = PAXOS_OLD_LEVEL;
-    } else if (!find_coordinating_name(s, request->txn, &command.path)) {
+    } else if (!find_coordinating_name(s, &request->txn, &command.path)) {
         reply_to(s, request, SERVICE_BAD_NAME)->refused_path =
-            keep_copy(s, request->txn->coordinating_name);
+            keep_copy(s, request->txn.coordinating_name);
     } else if (!group_serves(s, command.path)) {
         /* Another cell must coordinate the transaction.  Queue the command anyway: when it is
          * applied, the client is redirected to that cell. */

@@ -55,7 +55,7 @@ bool hold_pauses_transactions(const struct service *s)
     return s->now_ms < s->twophase->held_until_ms;
 }
 
-bool hold_pauses_order(struct service *s, const struct service_request *request,
+bool hold_pauses_order(struct service *s, const struct wire_request *request,
                        enum group_step step)
 {
     /* A FREEZE in a frozen cell starts nothing, and may be the mover's retry. */

@@ -19,7 +19,7 @@ bool hold_pauses_transactions(const struct service *s);
 
 /* Answers a mover's request with LEASE_PAUSED and returns true, if its order would start a
  * migration during a hold.  Movers of all releases repeat such an order. */
-bool hold_pauses_order(struct service *s, const struct service_request *request,
+bool hold_pauses_order(struct service *s, const struct wire_request *request,
                        enum group_step step);
 
 #endif

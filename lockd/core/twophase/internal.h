@@ -249,14 +249,14 @@ enum lease_pause twophase_pause_of(const struct service *s,
  * backup holds the cell, a conflicting request has priority, or too many large transactions are
  * under way, START only logs a refusal.
  * Returns QUEUE_REFUSED after any refusal, and has then freed `coordinated`. */
-enum queued divide_start(struct service *s, const struct service_request *request,
+enum queued divide_start(struct service *s, const struct wire_request *request,
                          struct lease_command *start, struct coordinated_txn *coordinated);
 
 /* -------------------------------------------------------------- conflicts.c */
 
 /* Returns true if the client's transaction `txn` waits for a conflicting one.  This module then
  * copies `start`, and calls divide_start() later. */
-bool conflicts_take(struct service *s, const struct service_request *request,
+bool conflicts_take(struct service *s, const struct wire_request *request,
                     const struct lease_command *txn, const struct lease_command *start,
                     struct coordinated_txn *coordinated);
 void conflicts_remove(struct service *s, struct coordinated_txn *txn);

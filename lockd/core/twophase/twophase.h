@@ -22,7 +22,7 @@ struct pending_read;
 /* Handles a client's transaction and returns true, if the transaction uses several top-level names
  * and so may involve several cells.  Otherwise returns false, and the caller queues the transaction
  * as usual. */
-bool twophase_request(struct service *s, const struct service_request *request,
+bool twophase_request(struct service *s, const struct wire_request *request,
                       const struct lease_command *txn);
 
 /* Returns whether this two-phase commit command may wait briefly to share a log entry with a later

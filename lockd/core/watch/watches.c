@@ -58,7 +58,7 @@ struct watch_page {
 /* ------------------------------------------------------------------ requests */
 
 /* Returns the size of the watches' paths.  False: a name is invalid, and the request is refused. */
-static bool page_paths(struct service *s, const struct service_request *request, size_t *ret_bytes)
+static bool page_paths(struct service *s, const struct wire_request *request, size_t *ret_bytes)
 {
     size_t bytes = 0;
     for (uint32_t i = 0; i < request->watches_count; i++) {
@@ -88,7 +88,7 @@ static void resume_at(const struct service *s, struct page_watch *w, struct watc
 }
 
 static void page_fill(const struct service *s, struct watch_page *page,
-                      const struct service_request *request)
+                      const struct wire_request *request)
 {
     uint8_t *paths = (uint8_t *)&page->watches[page->count];
     for (uint32_t i = 0; i < page->count; i++) {
@@ -149,7 +149,7 @@ static void page_drop(struct service *s)
     table_free(s, page, page->bytes, 1);
 }
 
-void watch_request(struct service *s, uint64_t now_ms, const struct service_request *request)
+void watch_request(struct service *s, uint64_t now_ms, const struct wire_request *request)
 {
     size_t bytes = 0;
     if (!page_paths(s, request, &bytes)) {
@@ -166,10 +166,10 @@ void watch_request(struct service *s, uint64_t now_ms, const struct service_requ
         return;
     }
     bytes += sizeof(struct watch_page) + request->watches_count * sizeof(struct page_watch);
-    const struct watch_asker asker = {.client = request->client,
-                                      .tag = request->tag,
-                                      .principal = access_principal(s, request->principal),
-                                      .identified = request->identified};
+    const struct watch_asker asker = {.client = request->caller.client,
+                                      .tag = request->caller.tag,
+                                      .principal = access_principal(s, request->caller.principal),
+                                      .identified = request->caller.identified};
     struct share *share = watch_budget_queue(s, &asker, bytes);
     if (share == NULL) {
         return;
@@ -214,7 +214,7 @@ static void watch_delete(struct service *s, uint64_t client, uint64_t id)
 
 /* `places` is a hash set of the request's numbers, as indexes from 1.  Returns the place that
  * has the number, or else the empty one where it belongs. */
-static uint16_t *removed_place(const struct service *s, const struct service_request *request,
+static uint16_t *removed_place(const struct service *s, const struct wire_request *request,
                                uint16_t places[REMOVED_PLACES], uint64_t id)
 {
     size_t at = table_hash_pair(s, id, 0) % REMOVED_PLACES;
@@ -225,9 +225,9 @@ static uint16_t *removed_place(const struct service *s, const struct service_req
 }
 
 /* Removes watches that are not set yet. */
-static void remove_from_pages(struct service *s, const struct service_request *request)
+static void remove_from_pages(struct service *s, const struct wire_request *request)
 {
-    struct watch_page *page = page_of_client(s, request->client, /* page= */ NULL);
+    struct watch_page *page = page_of_client(s, request->caller.client, /* page= */ NULL);
     if (page == NULL) {
         return;
     }
@@ -236,7 +236,7 @@ static void remove_from_pages(struct service *s, const struct service_request *r
     for (uint32_t i = 0; i < request->unwatch_count; i++) {
         *removed_place(s, request, places, request->removed_watches[i]) = (uint16_t)(i + 1);
     }
-    for (; page != NULL; page = page_of_client(s, request->client, page)) {
+    for (; page != NULL; page = page_of_client(s, request->caller.client, page)) {
         for (uint32_t i = 0; i < page->count; i++) {
             if (*removed_place(s, request, places, page->watches[i].watch) != 0) {
                 page->watches[i].watched = 0;
@@ -246,17 +246,17 @@ static void remove_from_pages(struct service *s, const struct service_request *r
 }
 
 /* The request is answered without a round, because it affects only the client's own watches. */
-void unwatch_request(struct service *s, const struct service_request *request)
+void unwatch_request(struct service *s, const struct wire_request *request)
 {
     if (s->epoch == 0) {
         reply_to(s, request, SERVICE_NOT_MASTER);
         return;
     }
     for (uint32_t i = 0; i < request->unwatch_count; i++) {
-        watch_delete(s, request->client, request->removed_watches[i]);
+        watch_delete(s, request->caller.client, request->removed_watches[i]);
     }
     remove_from_pages(s, request);
-    reply_from_state(s, request->client, request->tag, request->op, LEASE_OK);
+    reply_from_state(s, request->caller.client, request->caller.tag, request->method, LEASE_OK);
 }
 
 /* ----------------------------------------------------------------- setting */

@@ -7,8 +7,8 @@
 
 #include "lockd/core/core.h"
 
-void watch_request(struct service *s, uint64_t now_ms, const struct service_request *request);
-void unwatch_request(struct service *s, const struct service_request *request);
+void watch_request(struct service *s, uint64_t now_ms, const struct wire_request *request);
+void unwatch_request(struct service *s, const struct wire_request *request);
 
 /* Sets the watches whose rounds are confirmed.  Returns the round up to which reads may be
  * answered: no read overtakes a WATCH_ADD that came before it. */

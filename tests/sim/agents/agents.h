@@ -134,7 +134,7 @@ struct tool_request {
 
 /* Also sets whether the client has identified itself. */
 struct tool_request tool_arrived(struct world *w, const struct replica *r,
-                                 struct service_request *request);
+                                 struct wire_request *request);
 void tool_answered(struct world *w, const struct replica *r, struct tool_request request,
                    const struct service_reply *reply);
 

@@ -88,11 +88,11 @@ static void send_request(struct world *w)
                                    .if_generation = LEASE_ANY,
                                    .if_instance = LEASE_ANY};
     if (action == END || action == LIST_ONE) {
-        request.subject = number;
+        request.target_session = number;
     } else if (action == LIST_LOCK) {
         request.name = wire_text_of(agent_name("l1", t->name));
     } else if (action == LIST_PRINCIPAL) {
-        request.principal = wire_text_of(agent_principal(w, 1));
+        request.owner = wire_text_of(agent_principal(w, 1));
     } else if (action == LIST_PAGE) {
         request.limit = 1;
     }
@@ -138,15 +138,16 @@ void tool_start(struct world *w)
 /* ------------------------------------------------------------ at the replicas */
 
 struct tool_request tool_arrived(struct world *w, const struct replica *r,
-                                 struct service_request *request)
+                                 struct wire_request *request)
 {
     const struct lease_state *l = service_state(r->service);
     const struct bytes list = bytes_of(w->plan.operators, strlen(w->plan.operators));
-    request->identified = w->agents->tool.identified;
+    request->caller.identified = w->agents->tool.identified;
     return (struct tool_request){
         .number = request->target_session,
         .may_operate = lease_has_no_acls(l) ||
-                       (request->identified && lease_acl_lists(l, list, request->principal))};
+                       (request->caller.identified &&
+                        lease_acl_lists(l, list, request->caller.principal))};
 }
 
 static void check_own(struct world *w, const struct replica *r,

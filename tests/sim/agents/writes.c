@@ -230,17 +230,17 @@ static void commit(struct world *w, uint32_t agent, uint32_t seat)
     struct wire_request request = {.method = OP_NODE_TXN,
                                    .if_generation = LEASE_ANY,
                                    .if_instance = LEASE_ANY,
-                                   .conditions = conditions,
-                                   .conditions_count =
+                                   .txn.conditions = conditions,
+                                   .txn.conditions_count =
                                        (uint32_t)rng_below(rng, CONDITIONS_MAX + 1),
-                                   .then = operations,
-                                   .then_count = (uint32_t)rng_between(rng, 1, OPERATIONS_MAX),
-                                   .otherwise_count = (uint32_t)rng_below(rng, OPERATIONS_MAX)};
-    request.otherwise = operations + request.then_count;
-    for (uint32_t i = 0; i < request.conditions_count; i++) {
+                                   .txn.then = operations,
+                                   .txn.then_count = (uint32_t)rng_between(rng, 1, OPERATIONS_MAX),
+                                   .txn.otherwise_count = (uint32_t)rng_below(rng, OPERATIONS_MAX)};
+    request.txn.otherwise = operations + request.txn.then_count;
+    for (uint32_t i = 0; i < request.txn.conditions_count; i++) {
         conditions[i] = any_condition(w, agent, seat, &texts);
     }
-    for (uint32_t i = 0; i < request.then_count + request.otherwise_count; i++) {
+    for (uint32_t i = 0; i < request.txn.then_count + request.txn.otherwise_count; i++) {
         const enum operation method = i == 0 ? OP_NODE_PUT : methods[rng_below(rng, 6)];
         operations[i] = any_operation(w, agent, seat, method, &texts);
     }

@@ -275,7 +275,7 @@ void replica_receive(struct world *w, struct replica *r, const struct paxos_mess
     schedule_turn(w, r);
 }
 
-void replica_request(struct world *w, struct replica *r, const struct service_request *request)
+void replica_request(struct world *w, struct replica *r, const struct wire_request *request)
 {
     service_request(service_of(r), replica_now_ms(w, r), request);
     schedule_turn(w, r);

@@ -118,7 +118,7 @@ bool replica_postpone(struct world *w, struct replica *r, const struct event *ev
 struct service *service_of(struct replica *r);
 
 void replica_receive(struct world *w, struct replica *r, const struct paxos_message *message);
-void replica_request(struct world *w, struct replica *r, const struct service_request *request);
+void replica_request(struct world *w, struct replica *r, const struct wire_request *request);
 enum service_outcome replica_relayed(struct world *w, struct replica *r, struct bytes principal,
                                      struct bytes message);
 void replica_relay_failed(struct world *w, struct replica *r, uint64_t cell);

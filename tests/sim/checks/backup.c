@@ -39,10 +39,11 @@ static void on_ask(struct world *w, const struct event *event)
     if (is_over(w)) {
         return;
     }
-    const struct service_request request = {.client = OPERATOR_CLIENT,
-                                            .tag = ++fetch.tag,
-                                            .op = OP_CELL_BACKUP,
-                                            .principal = bytes_of(LEASE_ROOT, strlen(LEASE_ROOT)),
+    const struct wire_request request = {.caller.client = OPERATOR_CLIENT,
+                                            .caller.tag = ++fetch.tag,
+                                            .method = OP_CELL_BACKUP,
+                                            .caller.principal =
+                                             bytes_of(LEASE_ROOT, strlen(LEASE_ROOT)),
                                             .part_slot = fetch.part.slot,
                                             .part_at = fetch.part.next,
                                             .max_level = fetch.max_level,

@@ -43,9 +43,9 @@ static struct epilogue {
 static void on_write(struct world *w, const struct event *event)
 {
     struct replica *master = replica_master(w);
-    const struct service_request request = {.client = OPERATOR_CLIENT,
-                                            .op = OP_NODE_PUT,
-                                            .principal =
+    const struct wire_request request = {.caller.client = OPERATOR_CLIENT,
+                                            .method = OP_NODE_PUT,
+                                            .caller.principal =
                                                 bytes_of(LEASE_ROOT, strlen(LEASE_ROOT)),
                                             .name = bytes_of("/ls/sim/epilogue", 16),
                                             .if_generation = LEASE_ANY,

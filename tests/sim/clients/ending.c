@@ -14,9 +14,9 @@ static void ask(struct world *w, struct replica *master, enum operation op, uint
 {
     const struct bytes root = bytes_of(LEASE_ROOT, strlen(LEASE_ROOT));
     replica_request(w, master,
-                    &(struct service_request){.client = OPERATOR_CLIENT,
-                                              .op = op,
-                                              .principal = root,
+                    &(struct wire_request){.caller.client = OPERATOR_CLIENT,
+                                              .method = op,
+                                              .caller.principal = root,
                                               .target_session = session,
                                               .if_generation = LEASE_ANY,
                                               .if_instance = LEASE_ANY});

@@ -111,11 +111,11 @@ static void ask_for(struct world *w, enum operation op, uint32_t id, bool read_r
     }
     char address[] = "sim:0";
     address[4] = (char)('0' + id);
-    const struct service_request request = {
-        .client = OPERATOR_CLIENT,
-        .tag = id,
-        .op = op,
-        .principal = bytes_of(LEASE_ROOT, strlen(LEASE_ROOT)),
+    const struct wire_request request = {
+        .caller.client = OPERATOR_CLIENT,
+        .caller.tag = id,
+        .method = op,
+        .caller.principal = bytes_of(LEASE_ROOT, strlen(LEASE_ROOT)),
         .replica = (paxos_id)id,
         .read_replica = read_replica,
         .address = bytes_of(address, op == OP_MEMBER_ADD ? strlen(address) : 0),

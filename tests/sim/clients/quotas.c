@@ -16,11 +16,11 @@ static struct bytes text(const char *text)
     return bytes_of(text, strlen(text));
 }
 
-static struct service_request request_of(struct bytes name, struct bytes owner)
+static struct wire_request request_of(struct bytes name, struct bytes owner)
 {
-    return (struct service_request){.client = OPERATOR_CLIENT,
-                                    .op = OP_CELL_CONFIGURE,
-                                    .principal = text(LEASE_ROOT),
+    return (struct wire_request){.caller.client = OPERATOR_CLIENT,
+                                    .method = OP_CELL_CONFIGURE,
+                                    .caller.principal = text(LEASE_ROOT),
                                     .name = name,
                                     .sets_quota = true,
                                     .owner = owner,
@@ -30,13 +30,13 @@ static struct service_request request_of(struct bytes name, struct bytes owner)
                                     .if_instance = LEASE_ANY};
 }
 
-static struct service_request any_quota(struct rng *rng)
+static struct wire_request any_quota(struct rng *rng)
 {
     static const char *const directories[] = {"/ls/local/q", "/ls/sim/q", "/ls/local/q/d",
                                               "/ls/local/d"};
     static const char *const principals[] = {"u0", "u1", "u2"};
     const bool of_directory = chance_percent(rng, 60);
-    struct service_request request =
+    struct wire_request request =
         request_of(of_directory ? text(directories[rng_below(rng, 4)]) : bytes_of(NULL, 0),
                    of_directory ? bytes_of(NULL, 0) : text(principals[rng_below(rng, 3)]));
     if (chance_percent(rng, 70)) {
@@ -59,11 +59,11 @@ static void remove_quota(struct world *w, struct replica *master)
         struct writer writer = writer_over(name, sizeof name);
         write_raw(&writer, "/ls/local/", 10);
         write_raw(&writer, path.data, path.size);
-        const struct service_request request =
+        const struct wire_request request =
             request_of(bytes_of(name, writer.size), bytes_of(NULL, 0));
         replica_request(w, master, &request);
     } else {
-        const struct service_request request = request_of(bytes_of(NULL, 0), quota->principal);
+        const struct wire_request request = request_of(bytes_of(NULL, 0), quota->principal);
         replica_request(w, master, &request);
     }
 }
@@ -79,7 +79,7 @@ static void on_quota(struct world *w, const struct event *event)
     if (ready && w->healed) {
         remove_quota(w, master);
     } else if (ready) {
-        const struct service_request request = any_quota(&rng);
+        const struct wire_request request = any_quota(&rng);
         replica_request(w, master, &request);
     }
     const uint64_t pause_us =

@@ -227,11 +227,11 @@ static void on_request(struct world *w, const struct event *event)
     snprintf(name, sizeof name, "/ls/%s%s%.*s", number % 2 == 0 ? "sim" : "local",
              request->path.size == 0 ? "" : "/", (int)request->path.size,
              request->path.size == 0 ? "" : (const char *)request->path.data);
-    const struct service_request translated = {
-        .client = state->connection,
-        .tag = number,
-        .op = service_ops[request->type],
-        .principal = request->principal,
+    const struct wire_request translated = {
+        .caller.client = state->connection,
+        .caller.tag = number,
+        .method = service_ops[request->type],
+        .caller.principal = request->principal,
         .name = text_bytes(name),
         .kind = request->kind,
         .content = request->content,
@@ -242,8 +242,8 @@ static void on_request(struct world *w, const struct event *event)
     };
     replica_request(w, r, &translated);
     if (replica_is_up(r) && number % 50 == 0) {
-        const struct service_request look = {.client = state->connection,
-                                             .op = number % 100 == 0 ? OP_CELL_STATUS
+        const struct wire_request look = {.caller.client = state->connection,
+                                             .method = number % 100 == 0 ? OP_CELL_STATUS
                                                                      : OP_CELL_OVERVIEW};
         replica_request(w, r, &look);
     }

@@ -107,15 +107,15 @@ static void on_send(struct world *w, const struct event *event)
     }
 }
 
-static struct service_request request_of(const struct probe *p, uint32_t number, char name[32])
+static struct wire_request request_of(const struct probe *p, uint32_t number, char name[32])
 {
     snprintf(name, 32, "/ls/sim/%s%u", p->kind == PROBE_LOCK ? "lock" : "file",
              p->kind == PROBE_PUT ? number : 0);
-    return (struct service_request){
-        .client = PROBES_FIRST + number,
-        .tag = p->attempt,
-        .op = p->op,
-        .principal = bytes_of("probe", 5),
+    return (struct wire_request){
+        .caller.client = PROBES_FIRST + number,
+        .caller.tag = p->attempt,
+        .method = p->op,
+        .caller.principal = bytes_of("probe", 5),
         .name = p->op == OP_SESSION_OPEN ? bytes_of(NULL, 0) : bytes_of(name, strlen(name)),
         .kind = LEASE_FILE,
         .content = p->op == OP_NODE_PUT ? bytes_of("content", 7) : bytes_of(NULL, 0),
@@ -127,7 +127,7 @@ static struct service_request request_of(const struct probe *p, uint32_t number,
         .ack_floor = p->session == 0 ? 0 : p->request - 1,
         .lease_ms = SESSION_LEASE_MS,
         .mode = LEASE_EXCLUSIVE,
-        .wait = p->op == OP_LOCK_ACQUIRE,
+        .wait_ms = WIRE_FOR_EVER,
         .create = p->op == OP_LOCK_ACQUIRE,
         .token = p->op == OP_LOCK_RELEASE ? p->token : 0,
     };
@@ -141,7 +141,7 @@ static void on_arrive(struct world *w, const struct event *event)
     if (event->b >> 8 != p->attempt || !replica_is_up(r) || replica_postpone(w, r, event)) {
         return;
     }
-    const struct service_request request = request_of(p, (uint32_t)event->a, name);
+    const struct wire_request request = request_of(p, (uint32_t)event->a, name);
     replica_request(w, r, &request);
 }
 

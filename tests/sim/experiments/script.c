@@ -168,8 +168,8 @@ static void commit(struct world *w, uint32_t agent, const struct script_step *s)
                                                .if_generation = LEASE_ANY,
                                                .if_instance = LEASE_ANY}};
     const struct wire_request request = {.method = OP_NODE_TXN,
-                                         .then = operations,
-                                         .then_count = 2,
+                                         .txn.then = operations,
+                                         .txn.then_count = 2,
                                          .if_generation = LEASE_ANY,
                                          .if_instance = LEASE_ANY};
     agent_call_begun(w, engine_call(a->engine, agent_now_ms(w, a), a->seats[0].session,

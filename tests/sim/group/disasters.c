@@ -571,10 +571,11 @@ static void confirm_alone(struct group *g)
     group_order_encode(&(struct group_order){.step = GROUP_CONFIRM, .cell = alone->id}, &w);
     struct replica *master = replica_master(&alone->world);
     if (master != NULL) {
-        const struct service_request confirm = {.client = SERVICE_STEWARD, /* It ignores tag 0. */
-                                                .op = OP_GROUP_QUERY,
-                                                .principal = bytes_of_string(LEASE_ROOT),
-                                                .order = bytes_of(order, w.size)};
+        const struct wire_request confirm =
+            {.caller.client = SERVICE_STEWARD, /* It ignores tag 0. */
+                                                .method = OP_GROUP_QUERY,
+                                                .caller.principal = bytes_of_string(LEASE_ROOT),
+                                                .content = bytes_of(order, w.size)};
         service_request(service_of(master), replica_now_ms(&alone->world, master), &confirm);
         replica_wake(&alone->world, master);
     }

@@ -109,8 +109,8 @@ static void commit(struct measurement *m, struct user *u)
     const struct wire_request request = {.method = OP_NODE_TXN,
                                          .if_generation = LEASE_ANY,
                                          .if_instance = LEASE_ANY,
-                                         .then = puts,
-                                         .then_count = count};
+                                         .txn.then = puts,
+                                         .txn.then_count = count};
     m->begun_us = g->world.now_us;
     const enum lockd_rc rc = engine_call(u->engine, user_now_ms(u), u->seats[0].session,
                                          &request, LOCKD_FOR_EVER, on_answer, m);

@@ -223,8 +223,9 @@ static void pass_line(struct group *g, struct connection *c, struct bytes line)
     u->tag = ++t->last_tag;
     u->size = wire.id.size;
     memcpy(u->id, wire.id.chars, wire.id.size);
-    struct service_request request;
-    gateway_request(gateway_of(c), &wire, c->number, u->tag, c->client->principal, &request);
+    struct wire_request request;
+    gateway_request(gateway_of(c), &wire, wire_caller_of(c->number, u->tag, c->client->principal),
+                    &request);
     replica_request(&c->cell->world, c->replica, &request);
     wire_memory_reset(&t->memory);
 }

@@ -269,12 +269,12 @@ void txn_begin(struct txn *t)
     const struct wire_request request = {.method = OP_NODE_TXN,
                                          .if_generation = LEASE_ANY,
                                          .if_instance = LEASE_ANY,
-                                         .conditions = conditions,
-                                         .conditions_count = t->tests_count,
-                                         .then = then,
-                                         .then_count = t->then.count,
-                                         .otherwise = otherwise,
-                                         .otherwise_count = t->otherwise.count};
+                                         .txn.conditions = conditions,
+                                         .txn.conditions_count = t->tests_count,
+                                         .txn.then = then,
+                                         .txn.then_count = t->then.count,
+                                         .txn.otherwise = otherwise,
+                                         .txn.otherwise_count = t->otherwise.count};
     /* A cell that has just joined a group may refuse two kinds of request as a bad name: a
      * guarded write with later writes behind it, and a transaction that was waiting for cache
      * invalidations meanwhile. */

@@ -106,9 +106,9 @@ static void step_request(struct world *w, struct replica *r, uint64_t link,
                     operation_name(wire->method), (int)wire->name.size,
                     wire->name.size == 0 ? "" : wire->name.chars, q->session, q->request);
     }
-    struct service_request request;
-    gateway_request(l->gateways[c->replica], wire, link, q->tag, agent_principal(w, c->agent),
-                    &request);
+    struct wire_request request;
+    gateway_request(l->gateways[c->replica], wire,
+                    wire_caller_of(link, q->tag, agent_principal(w, c->agent)), &request);
     q->min_revision = request.min_revision;
     if (c->agent == AGENT_TOOL) {
         q->tool = tool_arrived(w, r, &request);

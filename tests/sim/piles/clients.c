@@ -62,13 +62,13 @@ struct client *clients_add(struct pile *pile, uint32_t count)
 
 /* -------------------------------------------------------------------- time */
 
-static void submit(struct client *c, struct service_request *request)
+static void submit(struct client *c, struct wire_request *request)
 {
-    request->client = c->number;
+    request->caller.client = c->number;
     request->if_generation = request->if_instance = LEASE_ANY;
     request->secret = PILE_TEXT("secret");
-    if (request->principal.size == 0) {
-        request->principal = PILE_TEXT("user");
+    if (request->caller.principal.size == 0) {
+        request->caller.principal = PILE_TEXT("user");
     }
     service_request(host_begin_input(), host_now_ms(), request);
     host_end_input();
@@ -91,8 +91,8 @@ void clients_pass(void)
     }
     for (uint32_t i = 0; i < BATCH_MAX && all.invalidations_count > 0; i++) {
         const struct invalidation owed = all.invalidations[--all.invalidations_count];
-        submit(&all.clients[owed.session], &(struct service_request){.op = OP_CACHE_ACK,
-                                                                    .tag = TAG_IGNORED,
+        submit(&all.clients[owed.session], &(struct wire_request){.method = OP_CACHE_ACK,
+                                                                    .caller.tag = TAG_IGNORED,
                                                                     .session = owed.session,
                                                                     .cache_number = owed.number});
     }
@@ -132,12 +132,12 @@ static void join_batch(struct client *c)
     all.sent++;
 }
 
-void client_send(struct client *c, struct service_request request)
+void client_send(struct client *c, struct wire_request request)
 {
     join_batch(c);
     all.name_bytes += request.name.size;
-    request.tag = request.wait ? TAG_IGNORED : TAG_AWAITED;
-    all.unanswered += !request.wait;
+    request.caller.tag = request.wait_ms != 0 ? TAG_IGNORED : TAG_AWAITED;
+    all.unanswered += request.wait_ms == 0;
     if (request.request != 0) {
         request.request = ++c->requests;
         request.ack_floor = c->acknowledged;
@@ -145,7 +145,7 @@ void client_send(struct client *c, struct service_request request)
     submit(c, &request);
 }
 
-void client_send_numbered(struct client *c, struct service_request request)
+void client_send_numbered(struct client *c, struct wire_request request)
 {
     request.session = c->number;
     request.request = 1;
@@ -154,7 +154,7 @@ void client_send_numbered(struct client *c, struct service_request request)
 
 void client_open_session(struct client *c, uint32_t lease_ms)
 {
-    client_send(c, (struct service_request){.op = OP_SESSION_OPEN,
+    client_send(c, (struct wire_request){.method = OP_SESSION_OPEN,
                                             .session = c->number,
                                             .lease_ms = lease_ms,
                                             .cache = pile_is(c->pile, CACHES)});

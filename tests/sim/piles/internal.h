@@ -100,8 +100,8 @@ void clients_disconnect_all(void);
 
 /* The functions below drain first if a turn has enough input.  Every request must succeed, unless
  * the master has changed. */
-void client_send(struct client *c, struct service_request request);
-void client_send_numbered(struct client *c, struct service_request request); /* In its session. */
+void client_send(struct client *c, struct wire_request request);
+void client_send_numbered(struct client *c, struct wire_request request); /* In its session. */
 void client_open_session(struct client *c, uint32_t lease_ms);
 void client_disconnect(struct client *c);
 

@@ -46,8 +46,8 @@ static struct client *client_of(const struct pile *pile, uint32_t item)
 
 static void put(struct client *c, struct bytes name, struct bytes data)
 {
-    client_send(c, (struct service_request){.op = OP_NODE_PUT,
-                                            .principal = PILE_TEXT(LEASE_ROOT),
+    client_send(c, (struct wire_request){.method = OP_NODE_PUT,
+                                            .caller.principal = PILE_TEXT(LEASE_ROOT),
                                             .name = name,
                                             .content = data,
                                             .parents = true});
@@ -55,10 +55,10 @@ static void put(struct client *c, struct bytes name, struct bytes data)
 
 /* ----------------------------------------------------------------- prepare */
 
-static void acquire(struct client *c, uint32_t item, struct service_request request)
+static void acquire(struct client *c, uint32_t item, struct wire_request request)
 {
     const struct pile *pile = c->pile;
-    request.op = OP_LOCK_ACQUIRE;
+    request.method = OP_LOCK_ACQUIRE;
     request.name = name_of(pile, item, pile_is(pile, DEEP) ? DEEP_PARENTS : 0);
     request.create = true;
     request.ephemeral = pile_is(pile, EPHEMERAL);
@@ -69,7 +69,7 @@ static void acquire(struct client *c, uint32_t item, struct service_request requ
 
 static void block_node(struct pile *pile)
 {
-    acquire(pile->owner, THE_NODE, (struct service_request){.mode = LEASE_EXCLUSIVE});
+    acquire(pile->owner, THE_NODE, (struct wire_request){.mode = LEASE_EXCLUSIVE});
 }
 
 static void write_node(struct pile *pile)
@@ -81,8 +81,8 @@ static void protect_directory(struct pile *pile)
 {
     put(pile->other, PILE_TEXT(LIST_NAME), PILE_TEXT("user\n"));
     client_send(pile->other,
-                (struct service_request){.op = OP_NODE_SET_ACL,
-                                         .principal = PILE_TEXT(LEASE_ROOT),
+                (struct wire_request){.method = OP_NODE_SET_ACL,
+                                         .caller.principal = PILE_TEXT(LEASE_ROOT),
                                          .name = directory_of(pile),
                                          .acl = {PILE_TEXT("users"), PILE_TEXT("users")}});
 }
@@ -96,8 +96,8 @@ static void protect_and_block(struct pile *pile)
 
 static void set_history(struct pile *pile, uint64_t bytes)
 {
-    client_send(pile->other, (struct service_request){.op = OP_CELL_CONFIGURE,
-                                                      .principal = PILE_TEXT(LEASE_ROOT),
+    client_send(pile->other, (struct wire_request){.method = OP_CELL_CONFIGURE,
+                                                      .caller.principal = PILE_TEXT(LEASE_ROOT),
                                                       .history_bytes = bytes});
 }
 
@@ -110,26 +110,26 @@ static void lengthen_history(struct pile *pile)
 
 static void add_lock(struct pile *pile, uint32_t item)
 {
-    acquire(client_of(pile, item), item, (struct service_request){.mode = LEASE_EXCLUSIVE});
+    acquire(client_of(pile, item), item, (struct wire_request){.mode = LEASE_EXCLUSIVE});
 }
 
 static void add_holder(struct pile *pile, uint32_t item)
 {
     acquire(client_of(pile, item), THE_NODE,
-            (struct service_request){.mode = LEASE_SHARED, .handle = item + 1});
+            (struct wire_request){.mode = LEASE_SHARED, .handle = item + 1});
 }
 
 static void add_waiter(struct pile *pile, uint32_t item)
 {
-    const uint32_t wait_ms = pile_is(pile, TIMED) ? pile_left_ms(pile) : 0;
+    const uint64_t wait_ms = pile_is(pile, TIMED) ? pile_left_ms(pile) : WIRE_FOR_EVER;
     acquire(client_of(pile, item), THE_NODE,
-            (struct service_request){.mode = LEASE_SHARED, .wait = true, .wait_ms = wait_ms});
+            (struct wire_request){.mode = LEASE_SHARED, .wait_ms = wait_ms});
 }
 
 static void open_file(struct client *c, uint32_t item, uint64_t handle, bool replace)
 {
     const size_t size = pile_is(c->pile, FILLED) ? sizeof content : 0;
-    client_send_numbered(c, (struct service_request){.op = OP_NODE_OPEN,
+    client_send_numbered(c, (struct wire_request){.method = OP_NODE_OPEN,
                                                      .content = bytes_of(content, size),
                                                      .name = name_of(c->pile, item, 0),
                                                      .kind = LEASE_FILE,
@@ -151,7 +151,7 @@ static void add_opener(struct pile *pile, uint32_t item)
 static void add_file(struct pile *pile, uint32_t item)
 {
     client_send(pile->owner,
-                (struct service_request){.op = OP_NODE_PUT,
+                (struct wire_request){.method = OP_NODE_PUT,
                                          .name = name_of(pile, item, 0),
                                          .ttl_ms = pile_is(pile, TIMED) ? pile_left_ms(pile) : 0});
 }
@@ -171,7 +171,7 @@ static void watch(struct client *c, uint32_t item, struct bytes name, enum wire_
                                         .from = LEASE_ANY,
                                         .if_instance = LEASE_ANY};
     client_send(
-        c, (struct service_request){.op = OP_WATCH_ADD, .watches = &added, .watches_count = 1});
+        c, (struct wire_request){.method = OP_WATCH_ADD, .watches = &added, .watches_count = 1});
 }
 
 static void add_watcher(struct pile *pile, uint32_t item)
@@ -186,7 +186,7 @@ static void add_watch(struct pile *pile, uint32_t item)
 
 static void cache(struct client *c, uint32_t item)
 {
-    client_send(c, (struct service_request){.op = OP_NODE_GET,
+    client_send(c, (struct wire_request){.method = OP_NODE_GET,
                                             .name = name_of(c->pile, item, 0),
                                             .session = c->number,
                                             .cache = true});
@@ -208,13 +208,13 @@ static void add_absent_names(struct pile *pile, uint32_t item)
 
 static void close_session(struct pile *pile)
 {
-    client_send_numbered(pile->owner, (struct service_request){.op = OP_SESSION_CLOSE});
+    client_send_numbered(pile->owner, (struct wire_request){.method = OP_SESSION_CLOSE});
 }
 
 static void close_sessions(struct pile *pile)
 {
     for (uint32_t i = 0; i < pile->count; i++) {
-        client_send_numbered(&pile->clients[i], (struct service_request){.op = OP_SESSION_CLOSE});
+        client_send_numbered(&pile->clients[i], (struct wire_request){.method = OP_SESSION_CLOSE});
     }
 }
 
@@ -228,7 +228,8 @@ static void disconnect(struct pile *pile)
 static void delete_node(struct pile *pile)
 {
     const struct bytes name = name_of(pile, THE_NODE, 0);
-    client_send_numbered(pile->owner, (struct service_request){.op = OP_NODE_DELETE, .name = name});
+    client_send_numbered(pile->owner,
+                         (struct wire_request){.method = OP_NODE_DELETE, .name = name});
 }
 
 static void replace_node(struct pile *pile)
@@ -265,8 +266,8 @@ static void shorten_history(struct pile *pile)
 
 static void set_quota(struct pile *pile)
 {
-    client_send(pile->other, (struct service_request){.op = OP_CELL_CONFIGURE,
-                                                      .principal = PILE_TEXT(LEASE_ROOT),
+    client_send(pile->other, (struct wire_request){.method = OP_CELL_CONFIGURE,
+                                                      .caller.principal = PILE_TEXT(LEASE_ROOT),
                                                       .sets_quota = true,
                                                       .name = directory_of(pile),
                                                       .quota_nodes = 2 * (uint64_t)pile->count,

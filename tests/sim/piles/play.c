@@ -93,7 +93,7 @@ static void build(struct pile *pile)
     char name[64];
     const int size = snprintf(name, sizeof name, "/ls/local%s", pile->directory);
     add_clients(pile);
-    client_send(pile->other, (struct service_request){.op = OP_NODE_CREATE,
+    client_send(pile->other, (struct wire_request){.method = OP_NODE_CREATE,
                                                       .name = bytes_of(name, (size_t)size),
                                                       .kind = LEASE_DIRECTORY});
     clients_drain();
@@ -121,7 +121,7 @@ static void survey(struct client *c)
     static const enum operation operations[] = {OP_CELL_STATUS, OP_CELL_OVERVIEW, OP_LOCK_LIST,
                                                 OP_SESSION_LIST};
     for (size_t i = 0; i < sizeof operations / sizeof *operations; i++) {
-        client_send(c, (struct service_request){.op = operations[i]});
+        client_send(c, (struct wire_request){.method = operations[i]});
         clients_drain();
     }
 }

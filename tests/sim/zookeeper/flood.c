@@ -24,10 +24,10 @@ static void send_put(struct zoo *z, struct replica *master, uint32_t first, size
     struct writer w = writer_over(content, sizeof content);
     write_u32(&w, f->count);
     replica_request(&z->world, master,
-                    &(struct service_request){.client = FIRST_CLIENT + first,
-                                              .tag = f->count++,
-                                              .op = OP_NODE_PUT,
-                                              .principal = ZK_TEXT(LEASE_ROOT),
+                    &(struct wire_request){.caller.client = FIRST_CLIENT + first,
+                                              .caller.tag = f->count++,
+                                              .method = OP_NODE_PUT,
+                                              .caller.principal = ZK_TEXT(LEASE_ROOT),
                                               .name = ZK_TEXT(FLOODED),
                                               .content = bytes_of(content, size),
                                               .if_generation = LEASE_ANY,

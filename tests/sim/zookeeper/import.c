@@ -102,11 +102,11 @@ static void on_arrival(struct world *w, const struct event *event)
     struct replica *master = replica_master(w);
     if (master != NULL && master->state == REPLICA_UP) {
         replica_request(w, master,
-                        &(struct service_request){.client = OPERATOR,
-                                                  .tag = m->tag,
-                                                  .op = m->op,
-                                                  .principal = ZK_TEXT(LEASE_ROOT),
-                                                  .order = bytes_of(m->bytes, m->size)});
+                        &(struct wire_request){.caller.client = OPERATOR,
+                                                  .caller.tag = m->tag,
+                                                  .method = m->op,
+                                                  .caller.principal = ZK_TEXT(LEASE_ROOT),
+                                                  .content = bytes_of(m->bytes, m->size)});
     }
     free(m);
 }

@@ -244,7 +244,7 @@ static enum exit_code set(struct quota_query *q)
     if (q->name != NULL) {
         request.name = text_of(q->name);
     } else {
-        request.principal = text_of(q->principal);
+        request.owner = text_of(q->principal);
     }
     return admin_request_run(&q->request, &request, is_executed);
 }

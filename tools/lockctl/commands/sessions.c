@@ -225,9 +225,9 @@ static void show(struct sessions_query *s, const struct wire_session *session, v
 /* Lists the sessions of all cells.  Continues after a cell that fails. */
 static enum exit_code list(struct sessions_query *s, struct sessions_line *line)
 {
-    struct wire_request filter = {.subject = line->ids[0]};
+    struct wire_request filter = {.target_session = line->ids[0]};
     if (line->principal != NULL) {
-        filter.principal = text_of(line->principal);
+        filter.owner = text_of(line->principal);
     }
     if (line->lock != NULL) {
         filter.name = text_of(line->lock);

@@ -52,7 +52,7 @@ static enum exit_code look(struct sessions_query *s, struct ending_session *t, u
                            sessions_visit *visit)
 {
     t->exists = false;
-    return sessions_read(s, cell, (struct wire_request){.subject = t->id}, visit, t);
+    return sessions_read(s, cell, (struct wire_request){.target_session = t->id}, visit, t);
 }
 
 /* Explains why a session wasn't found.  A client that isn't an operator doesn't see the
@@ -123,7 +123,7 @@ static void report(struct sessions_query *s, const struct wire_session *session,
 
 static enum exit_code end(struct sessions_query *s, struct ending_session *t)
 {
-    struct wire_request request = {.method = OP_SESSION_END, .subject = t->id};
+    struct wire_request request = {.method = OP_SESSION_END, .target_session = t->id};
     enum exit_code code = EXIT_DONE;
     for (uint32_t cell = 0; cell < s->cells_count && !t->exists; cell++) {
         const enum exit_code next =
@@ -165,7 +165,7 @@ static void warn_of_related(struct sessions_query *s, const struct wire_session 
 
 static void warn_of_all_related(struct sessions_query *s, struct ending_session *t)
 {
-    const struct wire_request filter = {.principal = text_of(t->principal)};
+    const struct wire_request filter = {.owner = text_of(t->principal)};
     for (uint32_t cell = 0; cell < s->cells_count; cell++) {
         if (cell != t->cell && !s->cells[cell].failed) {
             (void)sessions_read(s, cell, filter, warn_of_related,

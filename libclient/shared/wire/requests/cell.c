@@ -70,7 +70,7 @@ static bool check_configure(struct wire_parse *p, const struct wire_value *param
     struct wire_request *r = record;
     (void)params;
     r->sets_quota = r->history_bytes == 0;
-    if ((r->history_bytes != 0) + (r->name.data != NULL) + (r->principal.data != NULL) != 1) {
+    if ((r->history_bytes != 0) + (r->name.data != NULL) + (r->owner.data != NULL) != 1) {
         return wire_refuse(p, "cell.configure needs the parameter \"history_bytes\" or, for a "
                               "quota, one of \"name\" and \"principal\"");
     }
@@ -99,11 +99,11 @@ static bool check_backup(struct wire_parse *p, const struct wire_value *params, 
 {
     const struct wire_request *r = record;
     (void)params;
-    if (r->stored_age_ms != 0 && (r->slot != 0 || r->max_level != 0)) {
+    if (r->stored_age_ms != 0 && (r->part_slot != 0 || r->max_level != 0)) {
         return wire_refuse(p, "\"stored_age_ms\" can't be combined with other parameters: a report "
                               "requests no piece");
     }
-    return r->at.size == 0 || r->slot != 0 ||
+    return r->part_at.size == 0 || r->part_slot != 0 ||
            wire_refuse(p, "\"at\" goes only with \"slot\": a place is one of a snapshot");
 }
 
@@ -116,11 +116,13 @@ WIRE_PARAMS(OP_CELL_BACKUP,
     WIRE_FIELD(NUMBER, stored_age_ms, "stored_age_ms", OPTIONAL,
                "Requests no piece: a backup that began this long ago is verified and stored.",
                .min = 1, .max = WIRE_AGE_MS_MAX),
-    WIRE_FIELD(NUMBER, slot, "slot", OPTIONAL, "To continue a snapshot: `slot` of its first piece.",
+    WIRE_FIELD(NUMBER, part_slot, "slot", OPTIONAL,
+               "To continue a snapshot: `slot` of its first piece.",
                .min = 1, .expected = "the slot of the snapshot's first piece",
                .hint = "; leave it out to begin"),
-    WIRE_FIELD(CUSTOM, at, "at", LENIENT, "To continue a snapshot: `next` of the previous piece.",
-               WIRE_WITH(at.size), .codec = &wire_snapshot_cursor_codec,
+    WIRE_FIELD(CUSTOM, part_at, "at", LENIENT,
+               "To continue a snapshot: `next` of the previous piece.",
+               WIRE_WITH(part_at.size), .codec = &wire_snapshot_cursor_codec,
                .expected = "\"next\" of the previous piece, in hexadecimal digits"));
 
 /* ------------------------------------------------------------------- groups */

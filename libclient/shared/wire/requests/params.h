@@ -131,7 +131,7 @@ static inline const char *wire_op_name(enum operation method)
                "Also create the missing directories above a new node, atomically.")
 
 #define PARAM_PRINCIPAL(doc)                                                                   \
-    PARAM_STRING(principal, "principal", doc, .min = 1, .max = LEASE_PRINCIPAL_MAX,             \
+    PARAM_STRING(owner, "principal", doc, .min = 1, .max = LEASE_PRINCIPAL_MAX,             \
                  .is_valid = wire_is_principal, .expected = "a principal",                     \
                  .hint = ", all printable, without blanks and #")
 

@@ -157,17 +157,17 @@ static bool check_list(struct wire_parse *p, const struct wire_value *params, vo
     if (r->name.data != NULL && r->name.size == 0) {
         return wire_refuse(p, "\"name\" is empty; leave it out to list all sessions");
     }
-    return r->subject == 0 || r->page_cursor == 0 ||
+    return r->target_session == 0 || r->page_cursor == 0 ||
            wire_refuse(p, "\"after\" goes only without \"session_id\"");
 }
 
 WIRE_PARAMS(OP_SESSION_LIST, "Lists sessions in the order of their ids.", check_list,
     PARAM_STRING(name, "name", "List only the sessions that hold or await this lock."),
-    PARAM_ID("session", subject, "session_id", OPTIONAL, "List only this session."),
+    PARAM_ID("session", target_session, "session_id", OPTIONAL, "List only this session."),
     PARAM_PRINCIPAL("List only the sessions of this principal."),
     PARAM_ID("session", page_cursor, "after", OPTIONAL, "`next` of the previous page."),
     PARAM_LIMIT("The most sessions to list; a page has at most 250."));
 
 WIRE_PARAMS(OP_SESSION_END, "For operators: lets a session expire after its last lease.",
     /* check= */ NULL,
-    PARAM_ID("session", subject, "session_id", REQUIRED, "The session to end."));
+    PARAM_ID("session", target_session, "session_id", REQUIRED, "The session to end."));

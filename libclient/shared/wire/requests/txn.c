@@ -185,16 +185,16 @@ static const struct wire_table wire_partner_table = {.noun = "a session in anoth
 
 static bool check_partners(struct wire_parse *p, const struct wire_request *txn)
 {
-    for (uint32_t i = 0; i < txn->partners_count; i++) {
+    for (uint32_t i = 0; i < txn->txn.partners_count; i++) {
         for (uint32_t before = 0; before < i; before++) {
-            if (txn->partners[before].cell == txn->partners[i].cell) {
+            if (txn->txn.partners[before].cell == txn->txn.partners[i].cell) {
                 return wire_refuse(
                     p, "sessions[%u] has the cell of sessions[%u]; send one session for each cell",
                     i, before);
             }
         }
     }
-    return txn->partners_count == 0 || txn->has_session ||
+    return txn->txn.partners_count == 0 || txn->has_session ||
            wire_refuse(p, "\"sessions\" requires the parameter \"session\"");
 }
 
@@ -228,7 +228,7 @@ static bool check_home(struct wire_parse *p, const struct wire_request *txn)
 {
     struct bytes name;
     for (uint32_t at = 0; wire_txn_next_name(txn, &at, &name);) {
-        if (wire_text_is(txn->home, name.chars, name.size)) {
+        if (wire_text_is(txn->txn.coordinating_name, name.chars, name.size)) {
             return true;
         }
     }
@@ -239,25 +239,27 @@ static bool check_txn(struct wire_parse *p, const struct wire_value *params, voi
 {
     const struct wire_request *txn = record;
     (void)params;
-    if (txn->then_count + txn->otherwise_count == 0) {
+    if (txn->txn.then_count + txn->txn.otherwise_count == 0) {
         return wire_refuse(p, "a transaction needs an operation in \"then\" or \"else\"");
     }
     return wire_check_command(p) && check_partners(p, txn) &&
-           (txn->home.data == NULL || check_home(p, txn));
+           (txn->txn.coordinating_name.data == NULL || check_home(p, txn));
 }
 
 #define WIRE_RECORD struct wire_request
 WIRE_PARAMS(OP_NODE_TXN, "Reads and writes several nodes atomically.", check_txn,
     PARAMS_COMMAND(OPTIONAL),
-    WIRE_LIST(wire_condition, conditions, "if", OPTIONAL, "The conditions.", .max = LEASE_TXN_MAX,
+    WIRE_LIST(wire_condition, txn.conditions, "if", OPTIONAL, "The conditions.",
+              .max = LEASE_TXN_MAX,
               .take = take_list),
-    WIRE_LIST(operation, then, "then", LENIENT, "The operations to execute if all conditions hold.",
+    WIRE_LIST(operation, txn.then, "then", LENIENT,
+              "The operations to execute if all conditions hold.",
               .max = LEASE_TXN_MAX, .take = take_list, .print = print_operations),
-    WIRE_LIST(operation, otherwise, "else", OPTIONAL, "The operations to execute otherwise.",
+    WIRE_LIST(operation, txn.otherwise, "else", OPTIONAL, "The operations to execute otherwise.",
               .max = LEASE_TXN_MAX, .take = take_list, .print = print_operations),
-    WIRE_FIELD(TEXT, home, "home", OPTIONAL,
+    WIRE_FIELD(TEXT, txn.coordinating_name, "home", OPTIONAL,
                "In a group: one of the transaction's names, whose cell is the coordinator."),
-    WIRE_LIST(wire_partner, partners, "sessions", OPTIONAL,
+    WIRE_LIST(wire_partner, txn.partners, "sessions", OPTIONAL,
               "In a group: the client's sessions in the other cells.", .max = GROUP_CELLS_MAX,
               .take = take_list));
 
@@ -265,21 +267,21 @@ WIRE_PARAMS(OP_NODE_TXN, "Reads and writes several nodes atomically.", check_txn
 bool wire_txn_next_name(const struct wire_request *txn, uint32_t *at,
                         struct bytes *ret_name)
 {
-    const uint32_t of_operations = 2 * (txn->then_count + txn->otherwise_count);
+    const uint32_t of_operations = 2 * (txn->txn.then_count + txn->txn.otherwise_count);
     while (*at < of_operations) {
         const uint32_t i = *at / 2;
         const struct wire_request *r =
-            i < txn->then_count ? &txn->then[i] : &txn->otherwise[i - txn->then_count];
+            i < txn->txn.then_count ? &txn->txn.then[i] : &txn->txn.otherwise[i - txn->txn.then_count];
         *ret_name = *at % 2 == 0 ? r->name : r->guard.path;
         ++*at;
         if (ret_name->data != NULL) {
             return true;
         }
     }
-    if (*at - of_operations >= txn->conditions_count) {
+    if (*at - of_operations >= txn->txn.conditions_count) {
         return false;
     }
-    const struct lease_condition *c = &txn->conditions[*at - of_operations];
+    const struct lease_condition *c = &txn->txn.conditions[*at - of_operations];
     *ret_name = c->test == LEASE_IF_HELD ? c->guard.path : c->path;
     ++*at;
     return true;

@@ -79,8 +79,8 @@ static inline void print_event(const struct server *s, struct wire_buffer *out)
 static inline void add_results(const struct wire_request *txn, struct wire_result *ret_results,
                                struct wire_reply *reply)
 {
-    for (uint32_t i = 0; i < txn->then_count; i++) {
-        const enum operation method = txn->then[i].method;
+    for (uint32_t i = 0; i < txn->txn.then_count; i++) {
+        const enum operation method = txn->txn.then[i].method;
         ret_results[i] = (struct wire_result){
             .has_stat = method != OP_NODE_DELETE,
             .stat = {.kind = LEASE_FILE, .instance = 7},
@@ -91,7 +91,7 @@ static inline void add_results(const struct wire_request *txn, struct wire_resul
     }
     reply->succeeded = true;
     reply->results = ret_results;
-    reply->results_count = txn->then_count;
+    reply->results_count = txn->txn.then_count;
 }
 
 static inline void print_result(struct server *s, const struct wire_request *r,

@@ -325,7 +325,7 @@ static inline void reply_ok_at(struct world *w, const struct wire_request *to, u
     case OP_NODE_TXN:
         r.succeeded = true;
         r.results = results;
-        r.results_count = to->then_count;
+        r.results_count = to->txn.then_count;
         break;
     case OP_NODE_GET_ACL:
         r.has_acl = true;

@@ -108,14 +108,14 @@ static void test_transaction_counts_by_its_list(void **state)
     struct scene *x = *state;
     const struct wire_request op = delete_request();
     const struct wire_request txn = {
-        .method = OP_NODE_TXN, .otherwise = &op, .otherwise_count = 1};
+        .method = OP_NODE_TXN, .txn.otherwise = &op, .txn.otherwise_count = 1};
     struct wire_request r = submit(x, ONE, txn);
     assert_false(engine_lock_held(x->lock));
     reply_ok(x->w, &r);
     assert_true(engine_lock_held(x->lock));
 
     r = submit(x, OTHER, txn);
-    assert_int_equal(r.otherwise[0].if_instance, WIRE_NUMBER_MAX);
+    assert_int_equal(r.txn.otherwise[0].if_instance, WIRE_NUMBER_MAX);
     reply(x->w, &r,
           (struct wire_reply){.error = WIRE_STALE_HANDLE,
                               .refused_part = {.chars = "else", .size = 4}});

@@ -92,12 +92,12 @@ static enum lockd_rc commit(struct world *w, struct lockd_session *session, stru
     const struct wire_request txn = {.method = OP_NODE_TXN,
                                      .if_generation = LEASE_ANY,
                                      .if_instance = LEASE_ANY,
-                                     .conditions = conditions,
-                                     .conditions_count = 3,
-                                     .then = then,
-                                     .then_count = 3,
-                                     .otherwise = otherwise,
-                                     .otherwise_count = 2};
+                                     .txn.conditions = conditions,
+                                     .txn.conditions_count = 3,
+                                     .txn.then = then,
+                                     .txn.then_count = 3,
+                                     .txn.otherwise = otherwise,
+                                     .txn.otherwise_count = 2};
     const enum lockd_rc rc =
         engine_call(w->engine, w->now_ms, session, &txn, 5000, committed, o);
     memset(name, 'X', sizeof name);
@@ -111,19 +111,19 @@ static enum lockd_rc commit(struct world *w, struct lockd_session *session, stru
 
 static void check_request(const struct wire_request *r)
 {
-    assert_int_equal(r->conditions_count, 3);
-    assert_int_equal(r->conditions[0].test, LEASE_IF_MISSING);
-    assert_text(r->conditions[0].path, "/ls/local/f");
-    assert_text(r->conditions[1].guard.path, "/ls/local/l");
-    assert_int_equal(r->conditions[1].guard.token, 9);
-    assert_text(r->conditions[2].content, "new");
-    assert_int_equal(r->then_count, 3);
-    assert_int_equal(r->then[0].method, OP_NODE_PUT);
-    assert_text(r->then[0].content, "new");
-    assert_text(r->then[0].guard.path, "/ls/local/l");
-    assert_text(r->then[2].name, "/ls/local/f");
-    assert_int_equal(r->otherwise_count, 2);
-    assert_text(r->otherwise[1].name, "/ls/local/l");
+    assert_int_equal(r->txn.conditions_count, 3);
+    assert_int_equal(r->txn.conditions[0].test, LEASE_IF_MISSING);
+    assert_text(r->txn.conditions[0].path, "/ls/local/f");
+    assert_text(r->txn.conditions[1].guard.path, "/ls/local/l");
+    assert_int_equal(r->txn.conditions[1].guard.token, 9);
+    assert_text(r->txn.conditions[2].content, "new");
+    assert_int_equal(r->txn.then_count, 3);
+    assert_int_equal(r->txn.then[0].method, OP_NODE_PUT);
+    assert_text(r->txn.then[0].content, "new");
+    assert_text(r->txn.then[0].guard.path, "/ls/local/l");
+    assert_text(r->txn.then[2].name, "/ls/local/f");
+    assert_int_equal(r->txn.otherwise_count, 2);
+    assert_text(r->txn.otherwise[1].name, "/ls/local/l");
 }
 
 static void reply_results(struct world *w, const struct wire_request *r, bool succeeded,
@@ -331,7 +331,8 @@ static enum lockd_rc commit_files(struct world *w, uint32_t count, char byte, si
         puts[i] = operation(OP_NODE_PUT, "/ls/local/f", "");
         puts[i].content = (struct bytes){.chars = content, .size = size};
     }
-    const struct wire_request txn = {.method = OP_NODE_TXN, .then = puts, .then_count = count};
+    const struct wire_request txn =
+        {.method = OP_NODE_TXN, .txn.then = puts, .txn.then_count = count};
     const enum lockd_rc rc = engine_call(w->engine, w->now_ms, NULL, &txn, 5000, NULL, NULL);
     free(content);
     return rc;

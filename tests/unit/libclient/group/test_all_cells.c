@@ -76,10 +76,10 @@ static void set_letter(int cell, char letter)
 static void serve_txn(int cell, const struct wire_request *r, struct wire_reply *reply)
 {
     static const struct wire_result result;
-    const uint64_t wanted = r->then[0].if_generation;
+    const uint64_t wanted = r->txn.then[0].if_generation;
     const bool holds = wanted == LEASE_ANY || wanted == story.generation[cell];
-    if (holds && r->then_count == 1) {
-        set_letter(cell, r->then[0].content.chars[0]);
+    if (holds && r->txn.then_count == 1) {
+        set_letter(cell, r->txn.then[0].content.chars[0]);
         reply->succeeded = true;
         reply->results = &result;
         reply->results_count = 1;

@@ -20,7 +20,8 @@ static void test_transaction_goes_by_its_names(void **state)
     struct cells *g = *state;
     const struct wire_request operation = named(OP_NODE_PUT, "/ls/local/n/f");
     submit(g, NULL,
-           (struct wire_request){.method = OP_NODE_TXN, .then = &operation, .then_count = 1}, NULL);
+           (struct wire_request){.method = OP_NODE_TXN, .txn.then = &operation,
+                                 .txn.then_count = 1}, NULL);
     got(g, NORTH, OP_NODE_TXN);
 }
 

@@ -57,7 +57,8 @@ static void write_to_both(struct cells *g, struct lockd_session *s, struct outco
 {
     const struct wire_request puts[] = {named(OP_NODE_PUT, "/ls/local/e/f"),
                                         named(OP_NODE_PUT, RESERVED)};
-    submit(g, s, (struct wire_request){.method = OP_NODE_TXN, .then = puts, .then_count = 2}, o);
+    submit(g, s,
+           (struct wire_request){.method = OP_NODE_TXN, .txn.then = puts, .txn.then_count = 2}, o);
 }
 
 static void test_standby_outwaits_its_cell(void **state)

@@ -15,7 +15,7 @@
 static struct wire_request txn_of(const struct wire_request *operations, uint32_t count)
 {
     return (struct wire_request){
-        .method = OP_NODE_TXN, .then = operations, .then_count = count};
+        .method = OP_NODE_TXN, .txn.then = operations, .txn.then_count = count};
 }
 
 static void write_both(struct cells *g, struct lockd_session *s, const char *first,
@@ -33,7 +33,7 @@ static void commit(struct cells *g, enum cell_index i, const struct wire_request
     answer(g, i, txn,
            (struct wire_reply){.succeeded = true,
                                .results = results,
-                               .results_count = txn->then_count,
+                               .results_count = txn->txn.then_count,
                                .group_epoch = g->epoch});
 }
 
@@ -73,7 +73,7 @@ static void test_coordinator_is_the_cell_with_the_lowest_id(void **state)
     struct outcome o = {.times = 0};
     write_both(g, NULL, N, W, &o);
     const struct wire_request *r = got(g, WEST, OP_NODE_TXN);
-    assert_text(r->home, W);
+    assert_text(r->txn.coordinating_name, W);
     commit(g, WEST, r);
     assert_outcome(&o, LOCKD_OK);
 
@@ -81,10 +81,10 @@ static void test_coordinator_is_the_cell_with_the_lowest_id(void **state)
     const struct lease_condition held = {
         .test = LEASE_IF_HELD, .guard = {.path = text_of(E), .mode = LEASE_SHARED, .token = 3}};
     struct wire_request txn = txn_of(&put, 1);
-    txn.conditions = &held;
-    txn.conditions_count = 1;
+    txn.txn.conditions = &held;
+    txn.txn.conditions_count = 1;
     submit(g, NULL, txn, NULL);
-    assert_text(got(g, EAST, OP_NODE_TXN)->home, E);
+    assert_text(got(g, EAST, OP_NODE_TXN)->txn.coordinating_name, E);
     assert_quiet(g);
 }
 
@@ -99,7 +99,7 @@ static void test_other_transactions_have_no_new_parameters(void **state)
                                                   named(OP_NODE_GET, others[i])};
         submit(g, s, txn_of(operations, 2), NULL);
         const struct wire_request *r = got(g, WEST, OP_NODE_TXN);
-        assert_int_equal(r->home.size + r->partners_count, 0);
+        assert_int_equal(r->txn.coordinating_name.size + r->txn.partners_count, 0);
         commit(g, WEST, r);
     }
     struct outcome o = {.times = 0};
@@ -114,7 +114,7 @@ static void test_moved_is_about_the_coordinator(void **state)
     struct cells *g = *state;
     write_both(g, NULL, W, E, NULL);
     answer_moved(g, EAST, got(g, EAST, OP_NODE_TXN), NORTH);
-    assert_text(got(g, WEST, OP_NODE_TXN)->home, W);
+    assert_text(got(g, WEST, OP_NODE_TXN)->txn.coordinating_name, W);
     write_to(g, NULL, E, NULL);
     got(g, NORTH, OP_NODE_PUT);
 }
@@ -133,7 +133,7 @@ static void test_unanswered_transaction_keeps_its_coordinator(void **state)
     answer_paused(g, WEST, awaited(g, WEST, OP_NODE_TXN), /* bind= */ 0);
     const struct wire_request *r = awaited(g, WEST, OP_NODE_TXN);
     assert_int_equal(r->request, number);
-    assert_text(r->home, W);
+    assert_text(r->txn.coordinating_name, W);
     commit(g, WEST, r);
     assert_outcome(&o, LOCKD_OK);
 }
@@ -152,17 +152,17 @@ static void test_sessions_go_with_what_depends_on_them(void **state)
         } else if (variant == 2) {
             operations[0].guard = own.guard;
         } else if (variant == 3) {
-            txn.conditions = &own;
-            txn.conditions_count = 1;
+            txn.txn.conditions = &own;
+            txn.txn.conditions_count = 1;
         }
         submit(g, s, txn, NULL);
         const struct wire_request *r = got(g, EAST, OP_NODE_TXN);
         assert_int_equal(r->session, g->of[EAST].session);
-        assert_int_equal(r->partners_count, variant > 0 ? 1 : 0);
+        assert_int_equal(r->txn.partners_count, variant > 0 ? 1 : 0);
         if (variant > 0) {
-            assert_int_equal(r->partners[0].cell, g->of[WEST].id);
-            assert_int_equal(r->partners[0].session, g->of[WEST].session);
-            assert_text(r->partners[0].secret, CREDENTIAL_SECRET);
+            assert_int_equal(r->txn.partners[0].cell, g->of[WEST].id);
+            assert_int_equal(r->txn.partners[0].session, g->of[WEST].session);
+            assert_text(r->txn.partners[0].secret, CREDENTIAL_SECRET);
         }
         commit(g, EAST, r);
     }
@@ -179,7 +179,7 @@ static void test_binding_waits_for_a_transaction_without_its_session(void **stat
     const struct wire_request txn = txn_of(operations, 2);
     assert_int_equal(engine_call(g->entry_engine, g->now_ms, s, &txn, 10 * LEASE_MS, NULL, NULL),
                      LOCKD_OK);
-    assert_int_equal(got(g, EAST, OP_NODE_TXN)->partners_count, 1);
+    assert_int_equal(got(g, EAST, OP_NODE_TXN)->txn.partners_count, 1);
     g->of[WEST].bind = g->of[NORTH].id;
     pass(g, LEASE_MS);
     assert_int_not_equal(g->of[NORTH].session, 0);
@@ -187,7 +187,7 @@ static void test_binding_waits_for_a_transaction_without_its_session(void **stat
 
     cut(g, EAST, /* down= */ false); /* The first attempt may still be executed. */
     const struct wire_request *again = awaited(g, EAST, OP_NODE_TXN);
-    assert_int_equal(again->partners_count, 2);
+    assert_int_equal(again->txn.partners_count, 2);
     pass(g, LEASE_MS);
     assert_false(has_request(g, WEST));
 
@@ -208,7 +208,7 @@ static void test_only_given_finds_its_own_name(void **state)
     assert_quiet(g);
     answer_moved(g, EAST, r, WEST);
     r = got(g, EAST, OP_NODE_TXN);
-    assert_text(r->home, E);
+    assert_text(r->txn.coordinating_name, E);
     commit(g, EAST, r);
     assert_outcome(&first, LOCKD_OK);
     got(g, EAST, OP_NODE_PUT);
@@ -304,7 +304,7 @@ static void test_calls_from_before_the_group_join_name_fifos(void **state)
     submit(g, NULL, guarded, NULL);
     g->of[EAST].down = false;
     const struct wire_request *r = awaited(g, WEST, OP_NODE_TXN);
-    assert_text(got(g, EAST, OP_NODE_TXN)->home, E);
+    assert_text(got(g, EAST, OP_NODE_TXN)->txn.coordinating_name, E);
     assert_quiet(g);
     commit(g, WEST, r);
     got(g, WEST, OP_NODE_PUT);
@@ -436,8 +436,8 @@ static void test_sequential_reads_see_what_a_transaction_has_read(void **state)
 
     const struct lease_condition exists = {.test = LEASE_IF_EXISTS, .path = text_of(W)};
     struct wire_request txn = txn_of(gets, 1);
-    txn.conditions = &exists;
-    txn.conditions_count = 1;
+    txn.txn.conditions = &exists;
+    txn.txn.conditions_count = 1;
     submit(g, s, txn, NULL);
     commit(g, EAST, got(g, EAST, OP_NODE_TXN));
     assert_read_is_upgraded(g, W);
@@ -519,10 +519,10 @@ static void test_write_with_a_distant_lock_is_a_transaction(void **state)
     put.if_generation = 4;
     submit(g, s, put, &written);
     const struct wire_request *r = got(g, EAST, OP_NODE_TXN);
-    assert_int_equal(r->then_count, 1);
-    assert_int_equal(r->then[0].if_generation, 4);
-    assert_text(r->then[0].guard.path, E);
-    assert_int_equal(r->partners_count, 1);
+    assert_int_equal(r->txn.then_count, 1);
+    assert_int_equal(r->txn.then[0].if_generation, 4);
+    assert_text(r->txn.then[0].guard.path, E);
+    assert_int_equal(r->txn.partners_count, 1);
     commit(g, EAST, r);
     assert_outcome(&written, LOCKD_OK);
     assert_int_equal(written.instance, 5);

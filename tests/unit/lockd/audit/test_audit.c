@@ -271,12 +271,12 @@ static void each_operation_of_a_transaction_has_its_line(void **state)
 {
     struct scene *s = *state;
     const struct wire_request request = {.method = OP_NODE_TXN,
-                                         .conditions = conditions,
-                                         .conditions_count = 2,
-                                         .then = then_operations,
-                                         .then_count = 3,
-                                         .otherwise = else_operations,
-                                         .otherwise_count = 1};
+                                         .txn.conditions = conditions,
+                                         .txn.conditions_count = 2,
+                                         .txn.then = then_operations,
+                                         .txn.then_count = 3,
+                                         .txn.otherwise = else_operations,
+                                         .txn.otherwise_count = 1};
     for (unsigned reads = 0; reads < 2; reads++) {
         s->config.audit.reads = reads != 0;
         for (size_t i = 0; i < sizeof transactions / sizeof transactions[0]; i++) {
@@ -301,11 +301,11 @@ static void a_transaction_without_writes_has_a_line(void **state)
     start(s);
     ask(s, 1,
         (struct wire_request){
-            .method = OP_NODE_TXN, .then = then_operations + 1, .then_count = 1});
+            .method = OP_NODE_TXN, .txn.then = then_operations + 1, .txn.then_count = 1});
     answer(s, 1, (struct wire_reply){.method = OP_NODE_TXN, .succeeded = true, .revision = 9});
     ask(s, 2,
         (struct wire_request){
-            .method = OP_NODE_TXN, .otherwise = else_operations, .otherwise_count = 1});
+            .method = OP_NODE_TXN, .txn.otherwise = else_operations, .txn.otherwise_count = 1});
     audit_disconnected(s->audit, CLIENT);
     assert_lines(s, TXN_LINE("\"result\":\"ok\",\"revision\":9")
                         ACL_LINE("\"result\":\"disconnected\","));
@@ -329,7 +329,8 @@ static void without_memory_a_line_has_no_details(void **state)
     ask(s, 1, delete);
     answer(s, 1, (struct wire_reply){.method = OP_NODE_DELETE, .revision = 4});
     fail_after = 1;
-    ask(s, 2, (struct wire_request){.method = OP_NODE_TXN, .then = &delete, .then_count = 1});
+    ask(s, 2,
+        (struct wire_request){.method = OP_NODE_TXN, .txn.then = &delete, .txn.then_count = 1});
     assert_int_equal(fail_after, 0);
     answer(s, 2, (struct wire_reply){.method = OP_NODE_TXN, .succeeded = true, .revision = 5});
     assert_lines(s, ",\"method\":\"node.delete\",\"name\":\"/ls/a/f\",\"result\":\"ok\","

@@ -75,11 +75,12 @@ static void requests_stay_the_same(void **state)
         expect_moved(sent, &request, sizeof request);
         expect_moved(sent->watches, request.watches,
                      sent->watches_count * sizeof *sent->watches);
-        expect_moved(sent->conditions, request.conditions,
-                     sent->conditions_count * sizeof *sent->conditions);
-        expect_moved(sent->then, request.then, sent->then_count * sizeof *sent->then);
-        expect_moved(sent->otherwise, request.otherwise,
-                     sent->otherwise_count * sizeof *sent->otherwise);
+        expect_moved(sent->txn.conditions, request.txn.conditions,
+                     sent->txn.conditions_count * sizeof *sent->txn.conditions);
+        expect_moved(sent->txn.then, request.txn.then,
+                     sent->txn.then_count * sizeof *sent->txn.then);
+        expect_moved(sent->txn.otherwise, request.txn.otherwise,
+                     sent->txn.otherwise_count * sizeof *sent->txn.otherwise);
         request.id = requests[i].id;
         wire_print_request(&before, &requests[i]);
         wire_print_request(&after, &request);

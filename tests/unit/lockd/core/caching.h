@@ -117,11 +117,11 @@ static inline uint64_t client_of(uint64_t session)
     return 1000 + session;
 }
 
-static inline struct service_request cache_request_of(enum operation op, uint64_t tag,
+static inline struct wire_request cache_request_of(enum operation op, uint64_t tag,
                                                       uint64_t session)
 {
-    struct service_request request = request_of(op, tag, session);
-    request.client = client_of(session);
+    struct wire_request request = request_of(op, tag, session);
+    request.caller.client = client_of(session);
     request.cache = true;
     return request;
 }
@@ -129,7 +129,7 @@ static inline struct service_request cache_request_of(enum operation op, uint64_
 static inline uint32_t open_cache(struct cell *cell, uint32_t index, uint64_t tag,
                                   uint64_t session)
 {
-    struct service_request request = cache_request_of(OP_SESSION_OPEN, tag, session);
+    struct wire_request request = cache_request_of(OP_SESSION_OPEN, tag, session);
     request.lease_ms = LONG_LEASE;
     submit(cell, index, &request);
     settle(cell);
@@ -142,8 +142,8 @@ static inline const struct service_reply *ask_cached(struct cell *cell, uint32_t
                                                      uint64_t session, uint64_t client,
                                                      const char *name)
 {
-    struct service_request request = cache_request_of(op, tag, session);
-    request.client = client;
+    struct wire_request request = cache_request_of(op, tag, session);
+    request.caller.client = client;
     request.name = bytes_of(name, strlen(name));
     submit(cell, index, &request);
     settle(cell);
@@ -161,7 +161,7 @@ static inline bool may_cache(struct cell *cell, uint32_t index, uint64_t tag, ui
 static inline void acknowledge(struct cell *cell, uint32_t index, uint64_t tag,
                                uint64_t session, uint64_t number)
 {
-    struct service_request request = cache_request_of(OP_CACHE_ACK, tag, session);
+    struct wire_request request = cache_request_of(OP_CACHE_ACK, tag, session);
     request.cache_number = number;
     submit(cell, index, &request);
     settle(cell);
@@ -178,8 +178,8 @@ static inline void acknowledge_all(struct cell *cell, uint32_t index, uint64_t t
 static inline const struct service_reply *
 begin_cache(struct cell *cell, uint32_t index, uint64_t tag, uint64_t session, uint64_t client)
 {
-    struct service_request request = cache_request_of(OP_CACHE_BEGIN, tag, session);
-    request.client = client;
+    struct wire_request request = cache_request_of(OP_CACHE_BEGIN, tag, session);
+    request.caller.client = client;
     submit(cell, index, &request);
     settle(cell);
     return reply_to(cell, tag);
@@ -188,8 +188,8 @@ begin_cache(struct cell *cell, uint32_t index, uint64_t tag, uint64_t session, u
 static inline uint32_t renew_cache(struct cell *cell, uint32_t index, uint64_t tag,
                                    uint64_t session, uint64_t client)
 {
-    struct service_request request = cache_request_of(OP_SESSION_KEEPALIVE, tag, session);
-    request.client = client;
+    struct wire_request request = cache_request_of(OP_SESSION_KEEPALIVE, tag, session);
+    request.caller.client = client;
     submit(cell, index, &request);
     pass(cell, 150); /* The KeepAlive waits for the round of the next heartbeat. */
     assert_int_equal(outcome_of(cell, tag), SERVICE_DONE);

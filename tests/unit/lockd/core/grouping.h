@@ -36,17 +36,17 @@ static inline uint64_t id_of(struct cell *cell)
 
 /* Sends the request to the master.  NULL: it has no answer yet. */
 static inline const struct answer *execute(struct cell *cell,
-                                           const struct service_request *request)
+                                           const struct wire_request *request)
 {
     submit(cell, await_master(cell), request);
     settle(cell);
-    return answer_to(cell, request->tag);
+    return answer_to(cell, request->caller.tag);
 }
 
 /* A request without a session. */
-static inline struct service_request about(enum operation op, const char *name)
+static inline struct wire_request about(enum operation op, const char *name)
 {
-    struct service_request request = request_of(op, next_tag(), 0);
+    struct wire_request request = request_of(op, next_tag(), 0);
     request.name = word(name);
     return request;
 }
@@ -54,7 +54,7 @@ static inline struct service_request about(enum operation op, const char *name)
 static inline const struct answer *try_name(struct cell *cell, enum operation op,
                                             const char *name)
 {
-    const struct service_request request = about(op, name);
+    const struct wire_request request = about(op, name);
     const struct answer *answer = execute(cell, &request);
     assert_non_null(answer);
     return answer;
@@ -62,7 +62,7 @@ static inline const struct answer *try_name(struct cell *cell, enum operation op
 
 static inline void make_directory(struct cell *cell, const char *name)
 {
-    struct service_request request = about(OP_NODE_CREATE, name);
+    struct wire_request request = about(OP_NODE_CREATE, name);
     request.kind = LEASE_DIRECTORY;
     assert_int_equal(execute(cell, &request)->reply.outcome, SERVICE_DONE);
 }
@@ -78,11 +78,11 @@ static inline uint64_t send_order(struct cell *cell, enum operation op,
     order.cell = id_of(cell);
     group_order_encode(&order, &w);
     assert_false(w.failed);
-    struct service_request request = request_of(op, next_tag(), 0);
-    request.client = MOVER;
+    struct wire_request request = request_of(op, next_tag(), 0);
+    request.caller.client = MOVER;
     request.content = bytes_of(w.data, w.size);
     submit(cell, await_master(cell), &request);
-    return request.tag;
+    return request.caller.tag;
 }
 
 /* The last report, which must answer `tag` with GROUP_DONE. */
@@ -227,9 +227,9 @@ static inline struct group_order copy_payload(struct cell *from, struct cell *to
         .step = GROUP_GIVE, .peer = id_of(to), .migration = number, .ticket = ticket};
 }
 
-static inline struct service_request take_of(struct group_ticket ticket)
+static inline struct wire_request take_of(struct group_ticket ticket)
 {
-    struct service_request request = request_of(OP_GROUP_TAKE, next_tag(), 0);
+    struct wire_request request = request_of(OP_GROUP_TAKE, next_tag(), 0);
     request.ticket = ticket;
     return request;
 }
@@ -246,7 +246,7 @@ static inline void move(struct cell *from, struct cell *to)
 static inline void bind_session(struct cell *from, uint64_t tag, uint64_t session,
                                 struct cell *to, uint64_t partner)
 {
-    struct service_request request = request_of(OP_SESSION_BIND, tag, session);
+    struct wire_request request = request_of(OP_SESSION_BIND, tag, session);
     request.cell = id_of(to);
     request.partner = partner;
     assert_int_equal(execute(from, &request)->reply.outcome, SERVICE_DONE);

@@ -11,14 +11,14 @@ enum { LEASE = 1000 }; /* Default lease of the sessions in these tests. */
 
 /* ----------------------------------------------------------------- requests */
 
-static inline struct service_request request_of(enum operation op, uint64_t tag,
+static inline struct wire_request request_of(enum operation op, uint64_t tag,
                                                 uint64_t session)
 {
-    return (struct service_request){
-        .client = 1,
-        .tag = tag,
-        .op = op,
-        .principal = bytes_of("p", 1),
+    return (struct wire_request){
+        .caller.client = 1,
+        .caller.tag = tag,
+        .method = op,
+        .caller.principal = bytes_of("p", 1),
         .if_generation = LEASE_ANY,
         .if_instance = LEASE_ANY,
         .session = session,
@@ -30,7 +30,7 @@ static inline struct service_request request_of(enum operation op, uint64_t tag,
 }
 
 static inline void submit(struct cell *cell, uint32_t index,
-                          const struct service_request *request)
+                          const struct wire_request *request)
 {
     service_request(cell->replica[index].s, cell->now_ms, request);
     cell->replica[index].more = true;
@@ -39,7 +39,7 @@ static inline void submit(struct cell *cell, uint32_t index,
 static inline void open_session(struct cell *cell, uint32_t index, uint64_t tag,
                                 uint64_t session)
 {
-    struct service_request request = request_of(OP_SESSION_OPEN, tag, session);
+    struct wire_request request = request_of(OP_SESSION_OPEN, tag, session);
     request.lease_ms = LEASE;
     request.label = bytes_of("a test", 6);
     submit(cell, index, &request);
@@ -50,19 +50,19 @@ static inline void open_session(struct cell *cell, uint32_t index, uint64_t tag,
 
 static inline void keepalive(struct cell *cell, uint32_t index, uint64_t tag, uint64_t session)
 {
-    const struct service_request request = request_of(OP_SESSION_KEEPALIVE, tag, session);
+    const struct wire_request request = request_of(OP_SESSION_KEEPALIVE, tag, session);
     assert_true(tag < TAGS_MAX);
     cell->asked[tag].session = session;
     cell->asked[tag].ms = cell->now_ms;
     submit(cell, index, &request);
 }
 
-static inline struct service_request acquire_of(uint64_t tag, uint64_t session,
+static inline struct wire_request acquire_of(uint64_t tag, uint64_t session,
                                                 const char *name)
 {
-    struct service_request request = request_of(OP_LOCK_ACQUIRE, tag, session);
+    struct wire_request request = request_of(OP_LOCK_ACQUIRE, tag, session);
     request.name = bytes_of(name, strlen(name));
-    request.wait = true;
+    request.wait_ms = WIRE_FOR_EVER;
     request.create = true;
     return request;
 }
@@ -70,14 +70,14 @@ static inline struct service_request acquire_of(uint64_t tag, uint64_t session,
 static inline void acquire(struct cell *cell, uint32_t index, uint64_t tag, uint64_t session,
                            const char *name)
 {
-    const struct service_request request = acquire_of(tag, session, name);
+    const struct wire_request request = acquire_of(tag, session, name);
     submit(cell, index, &request);
 }
 
 static inline void release(struct cell *cell, uint32_t index, uint64_t tag, uint64_t session,
                            const char *name, uint64_t token)
 {
-    struct service_request request = request_of(OP_LOCK_RELEASE, tag, session);
+    struct wire_request request = request_of(OP_LOCK_RELEASE, tag, session);
     request.name = bytes_of(name, strlen(name));
     request.token = token;
     submit(cell, index, &request);

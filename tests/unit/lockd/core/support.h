@@ -682,11 +682,11 @@ static uint32_t await_master(struct cell *cell)
 static inline void ask(struct cell *cell, uint32_t index, enum operation op, uint64_t client,
                        uint64_t tag, const char *name, const char *content)
 {
-    const struct service_request request = {
-        .client = client,
-        .tag = tag,
-        .op = op,
-        .principal = bytes_of("p", 1),
+    const struct wire_request request = {
+        .caller.client = client,
+        .caller.tag = tag,
+        .method = op,
+        .caller.principal = bytes_of("p", 1),
         .name = bytes_of(name, strlen(name)),
         .kind = content == NULL ? LEASE_DIRECTORY : LEASE_FILE,
         .content = content == NULL ? bytes_of(NULL, 0) : bytes_of(content, strlen(content)),

@@ -14,33 +14,33 @@ enum who { READER, WRITER, CHANGER, NOBODY, ROOT, PRINCIPALS };
 static const char *const principals[PRINCIPALS] = {"reader", "writer", "changer", "nobody",
                                                    LEASE_ROOT};
 
-static struct service_request request_by(enum who who, enum operation op, uint64_t tag,
+static struct wire_request request_by(enum who who, enum operation op, uint64_t tag,
                                          uint64_t session, const char *name)
 {
-    struct service_request request = request_of(op, tag, session);
-    request.client = 10 + who;
-    request.principal = bytes_of(principals[who], strlen(principals[who]));
+    struct wire_request request = request_of(op, tag, session);
+    request.caller.client = 10 + who;
+    request.caller.principal = bytes_of(principals[who], strlen(principals[who]));
     request.name = bytes_of(name, strlen(name));
     return request;
 }
 
-static const struct service_reply *done_by(struct cell *cell, const struct service_request *r)
+static const struct service_reply *done_by(struct cell *cell, const struct wire_request *r)
 {
     submit(cell, 0, r);
     settle(cell);
-    return reply_to(cell, r->tag);
+    return reply_to(cell, r->caller.tag);
 }
 
 static void put_by_root(struct cell *cell, uint64_t tag, const char *name, const char *content)
 {
-    struct service_request request = request_by(ROOT, OP_NODE_PUT, tag, 0, name);
+    struct wire_request request = request_by(ROOT, OP_NODE_PUT, tag, 0, name);
     request.content = bytes_of(content, strlen(content));
     assert_int_equal(done_by(cell, &request)->outcome, SERVICE_DONE);
 }
 
 static void make_directory(struct cell *cell, uint64_t tag, const char *name)
 {
-    struct service_request request = request_by(ROOT, OP_NODE_CREATE, tag, 0, name);
+    struct wire_request request = request_by(ROOT, OP_NODE_CREATE, tag, 0, name);
     request.kind = LEASE_DIRECTORY;
     assert_int_equal(done_by(cell, &request)->outcome, SERVICE_DONE);
 }
@@ -48,7 +48,7 @@ static void make_directory(struct cell *cell, uint64_t tag, const char *name)
 static void set_acl(struct cell *cell, uint64_t tag, const char *name, const char *read,
                     const char *write, const char *change)
 {
-    struct service_request request = request_by(ROOT, OP_NODE_SET_ACL, tag, 0, name);
+    struct wire_request request = request_by(ROOT, OP_NODE_SET_ACL, tag, 0, name);
     request.acl[LEASE_READ] = bytes_of(read, strlen(read));
     request.acl[LEASE_WRITE] = bytes_of(write, strlen(write));
     request.acl[LEASE_CHANGE] = bytes_of(change, strlen(change));
@@ -57,7 +57,7 @@ static void set_acl(struct cell *cell, uint64_t tag, const char *name, const cha
 
 static void open_by(struct cell *cell, uint64_t tag, enum who who, uint64_t session)
 {
-    struct service_request request = request_by(who, OP_SESSION_OPEN, tag, session, "");
+    struct wire_request request = request_by(who, OP_SESSION_OPEN, tag, session, "");
     request.lease_ms = 60000;
     assert_int_equal(done_by(cell, &request)->outcome, SERVICE_DONE);
 }
@@ -78,7 +78,7 @@ static struct cell *start_guarded(void)
     for (uint32_t who = 0; who < PRINCIPALS; who++) {
         open_by(cell, 10 + who, (enum who)who, who + 1);
     }
-    struct service_request request = request_by(ROOT, OP_LOCK_ACQUIRE, 20, 5, W("d/held"));
+    struct wire_request request = request_by(ROOT, OP_LOCK_ACQUIRE, 20, 5, W("d/held"));
     request.create = true;
     assert_int_equal(done_by(cell, &request)->outcome, SERVICE_DONE);
     request = request_by(ROOT, OP_NODE_OPEN, 21, 5, W("d/mayfly"));
@@ -143,7 +143,7 @@ static enum lease_rc try(struct cell *cell, uint32_t i, enum who who, uint64_t t
 {
     const bool session =
         operations[i].op == OP_LOCK_ACQUIRE || operations[i].op == OP_NODE_OPEN;
-    struct service_request request =
+    struct wire_request request =
         request_by(who, operations[i].op, tag, session ? who + 1 : 0, operations[i].name);
     const struct wire_watch watch = {.watch = 1,
                                         .name = request.name,
@@ -199,7 +199,7 @@ static void rights_are_checked_when_applied(void **state)
 {
     (void)state;
     struct cell *cell = start_guarded();
-    struct service_request request = request_by(ROOT, OP_NODE_PUT, 100, 0, W("acl/writers"));
+    struct wire_request request = request_by(ROOT, OP_NODE_PUT, 100, 0, W("acl/writers"));
     submit(cell, 0, &request);
     request = request_by(WRITER, OP_NODE_PUT, 101, 0, W("d/f"));
     submit(cell, 0, &request);
@@ -220,7 +220,7 @@ static void rights_are_checked_when_applied(void **state)
     put_by_root(cell, 105, W("acl/readers"), "");
     assert_true(reply_to(cell, 104)->revision < reply_to(cell, 105)->revision ||
                 reply_to(cell, 104)->rc == LEASE_DENIED);
-    request.tag = 106;
+    request.caller.tag = 106;
     submit(cell, 0, &request);
     settle(cell);
     assert_refused(cell, 106, LEASE_DENIED);
@@ -265,7 +265,7 @@ static void lists_show_what_may_be_read(void **state)
     struct seen seen;
     cell->look = see;
     cell->look_context = &seen;
-    struct service_request request = request_by(WRITER, OP_NODE_LIST, 100, 0, W(""));
+    struct wire_request request = request_by(WRITER, OP_NODE_LIST, 100, 0, W(""));
     request.name.size--; /* The name of the root has no final slash. */
     done_by(cell, &request);
     assert_string_equal(seen.text, "acl d-");
@@ -286,7 +286,7 @@ static void lists_show_what_may_be_read(void **state)
 
 static const char *locks_seen(struct cell *cell, enum who who, uint64_t tag)
 {
-    const struct service_request request = request_by(who, OP_LOCK_LIST, tag, 0, "");
+    const struct wire_request request = request_by(who, OP_LOCK_LIST, tag, 0, "");
     assert_int_equal(done_by(cell, &request)->outcome, SERVICE_DONE);
     return answer_to(cell, tag)->content;
 }
@@ -295,7 +295,7 @@ static void lists_show_readable_locks(void **state)
 {
     (void)state;
     struct cell *cell = start_guarded();
-    struct service_request request = request_by(ROOT, OP_LOCK_ACQUIRE, 100, 5, W("open"));
+    struct wire_request request = request_by(ROOT, OP_LOCK_ACQUIRE, 100, 5, W("open"));
     request.create = true;
     assert_int_equal(done_by(cell, &request)->outcome, SERVICE_DONE);
     assert_string_equal(locks_seen(cell, READER, 101), "d/held=1+0 open=1+0");
@@ -314,7 +314,7 @@ static void lists_skip_many_locks(void **state)
     for (uint64_t i = 0; i < LOCKS; i++) {
         char name[32];
         snprintf(name, sizeof name, W("d/%u"), (unsigned)i);
-        struct service_request request =
+        struct wire_request request =
             request_by(ROOT, OP_LOCK_ACQUIRE, 1000 + i, 5, i + 1 < LOCKS ? name : W("last"));
         request.create = true;
         request.ack_floor = request.request - 1;
@@ -323,12 +323,12 @@ static void lists_skip_many_locks(void **state)
             settle(cell);
         }
     }
-    struct service_request request = request_by(WRITER, OP_LOCK_LIST, 100, 0, "");
+    struct wire_request request = request_by(WRITER, OP_LOCK_LIST, 100, 0, "");
     const struct service_reply *page = done_by(cell, &request);
     assert_int_equal(page->locks_count, 0);
     assert_true(page->more && page->next_cursor > 0);
     request.page_cursor = page->next_cursor;
-    request.tag = 101;
+    request.caller.tag = 101;
     page = done_by(cell, &request);
     assert_int_equal(page->locks_count, 1);
     assert_false(page->more);
@@ -360,7 +360,7 @@ static void readers_see_the_failed_holder(void **state)
     (void)state;
     struct cell *cell = start_guarded();
     struct refusal refusal = {0};
-    struct service_request request = request_by(ROOT, OP_SESSION_OPEN, 100, 50, "");
+    struct wire_request request = request_by(ROOT, OP_SESSION_OPEN, 100, 50, "");
     request.lease_ms = LEASE;
     done_by(cell, &request);
     request = request_by(ROOT, OP_LOCK_ACQUIRE, 101, 50, W("d/f"));
@@ -374,7 +374,7 @@ static void readers_see_the_failed_holder(void **state)
     assert_refused(cell, 102, LEASE_LOCK_DELAY);
     assert_true(refusal.left_ms > 40000 && !refusal.named);
     set_acl(cell, 103, W("d/f"), "", "writers", "");
-    request.tag = request.request = 104;
+    request.caller.tag = request.request = 104;
     done_by(cell, &request);
     assert_true(refusal.left_ms > 40000 && refusal.named);
     cell_free(cell);
@@ -385,7 +385,7 @@ static void readers_see_the_failed_holder(void **state)
 static void watch_by(struct watching *w, enum who who, uint64_t tag,
                      const struct wire_watch *watch)
 {
-    struct service_request request = request_by(who, OP_WATCH_ADD, tag, 0, "");
+    struct wire_request request = request_by(who, OP_WATCH_ADD, tag, 0, "");
     request.watches = watch;
     request.watches_count = 1;
     assert_int_equal(done_by(w->cell, &request)->outcome, SERVICE_DONE);
@@ -447,7 +447,7 @@ static void a_closed_file_stays_closed_when_it_is_deleted(void **state)
     w->base = revision_of(w, index);
     put_by_root(w->cell, 3, W("f"), "secret");
     set_acl(w->cell, 4, W("f"), "readers", "", "");
-    const struct service_request delete = request_by(ROOT, OP_NODE_DELETE, 5, 0, W("f"));
+    const struct wire_request delete = request_by(ROOT, OP_NODE_DELETE, 5, 0, W("f"));
     assert_int_equal(done_by(w->cell, &delete)->outcome, SERVICE_DONE);
     put_by_root(w->cell, 6, W("f"), "public");
 
@@ -470,7 +470,7 @@ static void take_step(struct watching *w, uint64_t tag, const char *step)
     } else if (step[0] == '/') {
         make_directory(w->cell, tag, name);
     } else if (step[0] == '-') {
-        const struct service_request delete = request_by(ROOT, OP_NODE_DELETE, tag, 0, name);
+        const struct wire_request delete = request_by(ROOT, OP_NODE_DELETE, tag, 0, name);
         assert_int_equal(done_by(w->cell, &delete)->outcome, SERVICE_DONE);
     } else {
         set_acl(w->cell, tag, name, step[0] == '!' ? "readers" : "", "", "");
@@ -482,7 +482,7 @@ static bool receives_secret(struct watching *w, enum who who, uint64_t tag)
     struct wire_watch all = watch_of(tag, "/ls/local", WIRE_SCOPE_SUBTREE, WIRE_WATCHED_ALL);
     all.from = w->base;
     all.content = all.old = true;
-    struct service_request request = request_by(who, OP_WATCH_ADD, tag, 0, "");
+    struct wire_request request = request_by(who, OP_WATCH_ADD, tag, 0, "");
     request.watches = &all;
     request.watches_count = 1;
     assert_int_equal(done_by(w->cell, &request)->outcome, SERVICE_DONE);
@@ -558,15 +558,15 @@ static void principals_come_and_go(void **state)
     struct watching *w = watching_new(start_guarded());
     struct cell *cell = w->cell;
     size_t allocated = 0;
-    const struct service_request first = request_by(ROOT, OP_NODE_STAT, 99, 0, W("d/f"));
+    const struct wire_request first = request_by(ROOT, OP_NODE_STAT, 99, 0, W("d/f"));
     assert_int_equal(done_by(cell, &first)->rc, LEASE_OK);
     w->base = revision_of(w, 0);
     watch_all(w, READER, 100, 1, LEASE_ANY);
     for (uint64_t tag = 200; tag < 3800; tag++) {
         char name[LEASE_PRINCIPAL_MAX + 1];
         const int size = snprintf(name, sizeof name, "client-%u", (unsigned)tag);
-        struct service_request request = request_by(NOBODY, OP_NODE_STAT, tag, 0, W("d/f"));
-        request.principal = bytes_of(name, (size_t)size);
+        struct wire_request request = request_by(NOBODY, OP_NODE_STAT, tag, 0, W("d/f"));
+        request.caller.principal = bytes_of(name, (size_t)size);
         assert_int_equal(done_by(cell, &request)->rc, LEASE_DENIED);
         if (tag == 1210) { /* As many as there ever are. */
             allocated = cell->allocated;
@@ -588,7 +588,7 @@ static void a_page_is_set_whole_or_not_at_all(void **state)
         watch_of(1, W("open"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL),
         watch_of(2, W("d/f"), WIRE_SCOPE_NODE, WIRE_WATCHED_ALL),
     };
-    struct service_request request = request_by(WRITER, OP_WATCH_ADD, 100, 0, "");
+    struct wire_request request = request_by(WRITER, OP_WATCH_ADD, 100, 0, "");
     request.watches = page;
     request.watches_count = 2;
     submit(w->cell, 0, &request);
@@ -598,7 +598,7 @@ static void a_page_is_set_whole_or_not_at_all(void **state)
     assert_int_equal(status_of(w->cell, 0).report.watches, 0);
 
     /* A watch that was removed in the meantime doesn't count. */
-    request.tag = 101;
+    request.caller.tag = 101;
     submit(w->cell, 0, &request);
     remove_watch(w, 0, 10 + WRITER, 102, 2);
     settle(w->cell);
@@ -688,7 +688,7 @@ static void step(struct cell *cell, struct rng *rng, uint64_t tag)
     char name[32];
     snprintf(name, sizeof name, W("%s%u"), rng_below(rng, 2) == 0 ? "" : "d/",
              (unsigned)rng_below(rng, FILES));
-    struct service_request request = request_by(ROOT, OP_NODE_PUT, tag, 0, name);
+    struct wire_request request = request_by(ROOT, OP_NODE_PUT, tag, 0, name);
     switch (rng_below(rng, 6)) {
     case 0: {
         const uint64_t of = 1 + rng_below(rng, 3);
@@ -700,12 +700,12 @@ static void step(struct cell *cell, struct rng *rng, uint64_t tag)
     }
     case 1: {
         const char *acl = acls[rng_below(rng, 5)];
-        request.op = OP_NODE_SET_ACL;
+        request.method = OP_NODE_SET_ACL;
         request.acl[LEASE_READ] = bytes_of(acl, strlen(acl));
         break;
     }
     case 2:
-        request.op = OP_NODE_DELETE;
+        request.method = OP_NODE_DELETE;
         break;
     default:
         request.content = bytes_of("x", 1);

@@ -48,11 +48,11 @@ static int close_world(void **state)
     return 0;
 }
 
-static struct service_request put_of(uint64_t client, uint64_t tag, size_t size)
+static struct wire_request put_of(uint64_t client, uint64_t tag, size_t size)
 {
     static const uint8_t content[LEASE_CONTENT_MAX];
-    struct service_request request = request_of(OP_NODE_PUT, tag, /* session= */ 0);
-    request.client = client;
+    struct wire_request request = request_of(OP_NODE_PUT, tag, /* session= */ 0);
+    request.caller.client = client;
     request.name = bytes_of("/ls/test/f", 10);
     request.content = bytes_of(content, size);
     return request;
@@ -60,7 +60,7 @@ static struct service_request put_of(uint64_t client, uint64_t tag, size_t size)
 
 static void put(struct world *w, uint64_t client, uint64_t tag, size_t size)
 {
-    const struct service_request request = put_of(client, tag, size);
+    const struct wire_request request = put_of(client, tag, size);
     submit(w->cell, 0, &request);
 }
 
@@ -298,7 +298,7 @@ static void a_session_keeps_its_order_across_connections(void **state)
         size_t size;
     } puts[] = {{1, 0, LARGE}, {1, 0, LARGE}, {1, 7, SMALL}, {2, 7, SMALL}, {2, 0, SMALL}};
     for (uint32_t i = 0; i < sizeof puts / sizeof puts[0]; i++) {
-        struct service_request request = put_of(puts[i].client, 10 + i, puts[i].size);
+        struct wire_request request = put_of(puts[i].client, 10 + i, puts[i].size);
         request.session = puts[i].session;
         submit(w->cell, 0, &request);
     }
@@ -317,7 +317,7 @@ static void a_command_that_waits_too_long_is_refused(void **state)
     w->cell->now_ms += BACKLOG_WAIT_MS; /* The late turn extends the lease. */
     use_up_budget(w);
     put(w, 1, 2, LARGE);
-    const struct service_request closing = request_of(OP_SESSION_CLOSE, 3, 7);
+    const struct wire_request closing = request_of(OP_SESSION_CLOSE, 3, 7);
     submit(w->cell, 0, &closing);
     for (uint32_t i = 0; i < 2;
          i++) { /* A disk that stalls for good would end the mastership. */

@@ -37,10 +37,10 @@ static uint32_t open_all(struct cell *cell, const char *principal, const char *l
     for (uint32_t opened = 0, asked = BURST;; asked += BURST) {
         for (uint32_t i = 0; i < BURST; i++) {
             last_tag++;
-            struct service_request request = request_of(OP_SESSION_OPEN, last_tag, last_tag);
-            request.client = last_tag;
-            request.principal = text(principal);
-            request.identified = true;
+            struct wire_request request = request_of(OP_SESSION_OPEN, last_tag, last_tag);
+            request.caller.client = last_tag;
+            request.caller.principal = text(principal);
+            request.caller.identified = true;
             request.label = text(label);
             request.lease_ms = LEASE_SESSION_MS_MAX;
             submit(cell, 0, &request);
@@ -104,10 +104,10 @@ static uint32_t watch_all(struct cell *cell, const char *principal, uint64_t cli
                                             .from = LEASE_ANY,
                                             .if_instance = LEASE_ANY};
         submit(cell, 0,
-               &(struct service_request){.client = client,
-                                         .tag = last_tag,
-                                         .op = OP_WATCH_ADD,
-                                         .principal = text(principal),
+               &(struct wire_request){.caller.client = client,
+                                         .caller.tag = last_tag,
+                                         .method = OP_WATCH_ADD,
+                                         .caller.principal = text(principal),
                                          .watches = &watch,
                                          .watches_count = 1});
         settle(cell);
@@ -136,9 +136,9 @@ static void the_largest_user_is_refused_watches_first(void **state)
 static uint32_t cache_all(struct cell *cell, const char *principal)
 {
     const uint64_t session = ++last_tag;
-    struct service_request request = request_of(OP_SESSION_OPEN, session, session);
-    request.client = session;
-    request.principal = text(principal);
+    struct wire_request request = request_of(OP_SESSION_OPEN, session, session);
+    request.caller.client = session;
+    request.caller.principal = text(principal);
     request.cache = true;
     request.lease_ms = LEASE_SESSION_MS_MAX;
     submit(cell, 0, &request);
@@ -146,8 +146,8 @@ static uint32_t cache_all(struct cell *cell, const char *principal)
     for (uint32_t count = 0;; count++) {
         char name[32];
         snprintf(name, sizeof name, "/ls/test/%u", count);
-        request.op = OP_NODE_STAT;
-        request.tag = ++last_tag;
+        request.method = OP_NODE_STAT;
+        request.caller.tag = ++last_tag;
         request.name = text(name);
         submit(cell, 0, &request);
         settle(cell);

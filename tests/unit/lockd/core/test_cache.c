@@ -107,10 +107,10 @@ static void test_commands_of_a_session_stay_in_order(void **state)
     uint32_t m;
     struct cell *cell = start_cached(&m);
     open_session(cell, m, 10, W1);
-    struct service_request first = request_of(OP_NODE_PUT, 20, W1);
+    struct wire_request first = request_of(OP_NODE_PUT, 20, W1);
     first.name = bytes_of("/ls/test/x", 10);
     first.content = bytes_of("two", 3);
-    struct service_request second = request_of(OP_NODE_PUT, 21, W1);
+    struct wire_request second = request_of(OP_NODE_PUT, 21, W1);
     second.name = bytes_of("/ls/test/y", 10);
     submit(cell, m, &first);
     submit(cell, m, &second);
@@ -144,7 +144,7 @@ static void test_a_cancel_overtakes_held_commands(void **state)
     acquire(cell, m, 20, W1, "/ls/test/lock"); /* R1 has cached the absence of the node. */
     settle(cell);
     assert_true(is_open(cell, 20));
-    struct service_request cancel = request_of(OP_LOCK_CANCEL, 21, W1);
+    struct wire_request cancel = request_of(OP_LOCK_CANCEL, 21, W1);
     cancel.cancel = 20;
     submit(cell, m, &cancel);
     settle(cell);
@@ -164,11 +164,11 @@ static void test_a_close_waits_for_earlier_commands(void **state)
     struct cell *cell = start_cached(&m);
     open_session(cell, m, 10, W1);
     cell->replica[m].stalled = true;
-    struct service_request make = request_of(OP_NODE_OPEN, 20, W1);
+    struct wire_request make = request_of(OP_NODE_OPEN, 20, W1);
     make.name = bytes_of("/ls/test/e", 10);
     make.ephemeral = true;
     submit(cell, m, &make);
-    const struct service_request close = request_of(OP_SESSION_CLOSE, 21, W1);
+    const struct wire_request close = request_of(OP_SESSION_CLOSE, 21, W1);
     submit(cell, m, &close);
     settle(cell);
     assert_int_equal(held_count(cell, m), 1);
@@ -209,7 +209,7 @@ static void test_what_is_not_cached(void **state)
     const char *x = "/ls/test/x";
     /* Over another connection, with a wrong secret, without a cache, and a list. */
     assert_false(ask_cached(cell, m, OP_NODE_GET, 10, R1, 555, x)->cached);
-    struct service_request request = cache_request_of(OP_NODE_GET, 11, R1);
+    struct wire_request request = cache_request_of(OP_NODE_GET, 11, R1);
     request.name = bytes_of(x, strlen(x));
     request.secret = bytes_of("wrong", 5);
     submit(cell, m, &request);
@@ -217,7 +217,7 @@ static void test_what_is_not_cached(void **state)
     assert_refused(cell, 11, LEASE_DENIED);
     request = cache_request_of(OP_NODE_GET, 12, R1);
     request.name = bytes_of(x, strlen(x));
-    request.principal = bytes_of("q", 1);
+    request.caller.principal = bytes_of("q", 1);
     submit(cell, m, &request);
     settle(cell);
     assert_refused(cell, 12, LEASE_DENIED);
@@ -284,7 +284,7 @@ static void test_nothing_is_cached_before_older_writes(void **state)
     struct cell *cell = start(1, &m);
     put(cell, m, 1, "/ls/test/x", "one");
     cell->replica[m].stalled = true;
-    struct service_request request = cache_request_of(OP_SESSION_OPEN, 2, R1);
+    struct wire_request request = cache_request_of(OP_SESSION_OPEN, 2, R1);
     request.lease_ms = LONG_LEASE;
     submit(cell, m, &request);
     settle(cell);
@@ -330,10 +330,10 @@ static void test_held_commands_are_checked_again(void **state)
     struct cell *cell = start_cached(&m);
     put(cell, m, 10, "/ls/test/y", "one");
     open_session(cell, m, 11, W1);
-    struct service_request write = request_of(OP_NODE_PUT, 20, W1);
+    struct wire_request write = request_of(OP_NODE_PUT, 20, W1);
     write.name = bytes_of("/ls/test/x", 10);
     submit(cell, m, &write);
-    write.tag = write.request = 21;
+    write.caller.tag = write.request = 21;
     write.name = bytes_of("/ls/test/y", 10);
     submit(cell, m, &write);
     ask(cell, m, OP_NODE_DELETE, 2, 22, "/ls/test/y", "");
@@ -402,7 +402,7 @@ static void test_many_names_take_several_invalidations(void **state)
     for (int i = 0; i < MANY; i++) { /* Ephemeral nodes, deleted with their session. */
         char name[64];
         snprintf(name, sizeof name, "/ls/test/e%04d", i);
-        struct service_request make = request_of(OP_NODE_OPEN, ++tag, W1);
+        struct wire_request make = request_of(OP_NODE_OPEN, ++tag, W1);
         make.name = bytes_of(name, strlen(name));
         make.ephemeral = true;
         make.ack_floor = tag - 1;
@@ -418,8 +418,8 @@ static void test_many_names_take_several_invalidations(void **state)
         assert_true(may_cache(cell, m, ++tag, R1, name));
     }
     cell->unchecked = false;
-    const struct service_request close = request_of(OP_SESSION_CLOSE, 9, W1);
-    struct service_request last = close;
+    const struct wire_request close = request_of(OP_SESSION_CLOSE, 9, W1);
+    struct wire_request last = close;
     last.request = tag + 1;
     submit(cell, m, &last);
     settle(cell);
@@ -490,7 +490,7 @@ static void test_changed_acls_drop_absences(void **state)
     ask(cell, m, OP_NODE_CREATE, 1, 10, "/ls/test/d", NULL);
     settle(cell);
     assert_true(may_cache(cell, m, 11, R1, "/ls/test/d/none"));
-    struct service_request request = request_of(OP_NODE_SET_ACL, 12, 0);
+    struct wire_request request = request_of(OP_NODE_SET_ACL, 12, 0);
     request.request = 0;
     request.name = bytes_of("/ls/test/d", 10);
     request.acl[LEASE_READ] = bytes_of("", 0);

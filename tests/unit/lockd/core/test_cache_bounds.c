@@ -89,7 +89,7 @@ static void keep_absences(struct crowd *crowd, uint32_t count)
     for (uint32_t i = 0; i < count; i++) {
         char name[64];
         snprintf(name, sizeof name, "/ls/test/d/%u.%u", (unsigned)session, i);
-        struct service_request request = cache_request_of(OP_NODE_STAT, ++crowd->tag, session);
+        struct wire_request request = cache_request_of(OP_NODE_STAT, ++crowd->tag, session);
         request.name = bytes_of(name, strlen(name));
         submit(crowd->cell, crowd->m, &request);
         if (i % 1000 == 999 || i + 1 == count) {
@@ -113,7 +113,7 @@ static struct crowd gather_many(void)
 static void acknowledge_received(struct crowd *crowd)
 {
     for (uint32_t i = 0; i < SESSIONS; i++) {
-        struct service_request request = cache_request_of(OP_CACHE_ACK, ++crowd->tag, R1 + i);
+        struct wire_request request = cache_request_of(OP_CACHE_ACK, ++crowd->tag, R1 + i);
         request.cache_number = UINT64_MAX;
         submit(crowd->cell, crowd->m, &request);
     }
@@ -132,8 +132,8 @@ static void command_many(struct crowd *crowd, enum operation op, const char *nam
                          uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        struct service_request request = request_of(op, ++crowd->tag, 0);
-        request.client = 100000 + i;
+        struct wire_request request = request_of(op, ++crowd->tag, 0);
+        request.caller.client = 100000 + i;
         request.name = bytes_of(name, strlen(name));
         request.acl[LEASE_READ] = bytes_of("", 0);
         submit(crowd->cell, crowd->m, &request);
@@ -210,7 +210,7 @@ static void test_a_directory_is_swept_in_several_turns(void **state)
     struct crowd crowd = gather_many();
     assert_true(may_cache(crowd.cell, crowd.m, ++crowd.tag, R1, "/ls/test/x"));
     watch_crowd(&crowd);
-    struct service_request request = request_of(OP_NODE_SET_ACL, ++crowd.tag, 0);
+    struct wire_request request = request_of(OP_NODE_SET_ACL, ++crowd.tag, 0);
     request.name = bytes_of("/ls/test/d", 10);
     request.acl[LEASE_READ] = bytes_of("", 0);
     submit(crowd.cell, crowd.m, &request);
@@ -236,7 +236,7 @@ static void test_everything_is_swept_in_several_turns(void **state)
     (void)state;
     struct crowd crowd = gather_many();
     watch_crowd(&crowd);
-    struct service_request request = request_of(OP_NODE_PUT, ++crowd.tag, 0);
+    struct wire_request request = request_of(OP_NODE_PUT, ++crowd.tag, 0);
     request.name = bytes_of("/ls/test/acl/p", 14);
     submit(crowd.cell, crowd.m, &request);
     turn(crowd.cell, crowd.m);
@@ -269,7 +269,7 @@ static void test_the_service_ends_during_a_sweep(void **state)
 {
     (void)state;
     struct crowd crowd = gather_many();
-    struct service_request request = request_of(OP_NODE_PUT, ++crowd.tag, 0);
+    struct wire_request request = request_of(OP_NODE_PUT, ++crowd.tag, 0);
     request.name = bytes_of("/ls/test/acl/p", 14);
     submit(crowd.cell, crowd.m, &request);
     turn(crowd.cell, crowd.m);
@@ -307,7 +307,7 @@ static void test_many_acknowledgements_at_once(void **state)
     assert_true(SESSIONS * ABSENCES - cached(&crowd) <= TURN_MAX);
     assert_int_equal(held_count(crowd.cell, crowd.m), 1);
     /* The lease is renewed for a session that has acknowledged. */
-    struct service_request request =
+    struct wire_request request =
         cache_request_of(OP_SESSION_KEEPALIVE, ++crowd.tag, R1 + SESSIONS - 1);
     submit(crowd.cell, crowd.m, &request);
     assert_goes_in_turns(&crowd);
@@ -346,7 +346,7 @@ static void test_many_caches_begin_again_at_once(void **state)
     command_many(&crowd, OP_NODE_PUT, "/ls/test/x", 1);
     acknowledge_crowd(&crowd, SESSIONS);
     for (uint32_t i = 0; i < SESSIONS; i++) {
-        const struct service_request request =
+        const struct wire_request request =
             cache_request_of(OP_CACHE_BEGIN, ++crowd.tag, R1 + i);
         submit(crowd.cell, crowd.m, &request);
     }
@@ -365,7 +365,7 @@ static void test_many_sessions_end_at_once(void **state)
     (void)state;
     struct crowd crowd = gather_many();
     for (uint32_t i = 0; i < SESSIONS; i++) {
-        const struct service_request request =
+        const struct wire_request request =
             request_of(OP_SESSION_CLOSE, ++crowd.tag, R1 + i);
         submit(crowd.cell, crowd.m, &request);
     }
@@ -386,7 +386,7 @@ static void test_many_closes_of_one_session(void **state)
     for (uint32_t i = 0; i < FILES; i++) {
         char name[64];
         snprintf(name, sizeof name, "/ls/test/d/e%u", i);
-        struct service_request open = request_of(OP_NODE_OPEN, ++crowd.tag, W1);
+        struct wire_request open = request_of(OP_NODE_OPEN, ++crowd.tag, W1);
         open.name = bytes_of(name, strlen(name));
         open.ephemeral = true;
         submit(crowd.cell, crowd.m, &open);
@@ -397,7 +397,7 @@ static void test_many_closes_of_one_session(void **state)
     const size_t before = crowd.cell->allocated;
     uint64_t first = crowd.tag + 1;
     for (uint32_t i = 0; i < CLOSES; i++) {
-        const struct service_request close = request_of(OP_SESSION_CLOSE, ++crowd.tag, W1);
+        const struct wire_request close = request_of(OP_SESSION_CLOSE, ++crowd.tag, W1);
         submit(crowd.cell, crowd.m, &close);
     }
     settle(crowd.cell);
@@ -421,7 +421,7 @@ static void test_marks_have_a_limit(void **state)
     char name[8 + 2 * LEASE_DEPTH_MAX + 1] = "/ls/test";
     for (size_t at = strlen(name); at + 1 < sizeof name; at += 2) {
         memcpy(name + at, "/a", 3);
-        struct service_request open = request_of(OP_NODE_OPEN, ++crowd.tag, W1);
+        struct wire_request open = request_of(OP_NODE_OPEN, ++crowd.tag, W1);
         open.name = bytes_of(name, strlen(name));
         open.ephemeral = true;
         open.kind = LEASE_DIRECTORY;

@@ -27,17 +27,17 @@ struct scene {
     uint64_t instance; /* Of e/g. */
 };
 
-static uint64_t run(struct scene *scene, struct service_request *request, const char *name)
+static uint64_t run(struct scene *scene, struct wire_request *request, const char *name)
 {
     request->name = bytes_of(name, strlen(name));
     submit(scene->cell, scene->m, request);
     settle(scene->cell);
-    return request->tag;
+    return request->caller.tag;
 }
 
 static uint64_t have_open(struct scene *scene, const char *name, enum lease_kind kind)
 {
-    struct service_request request = request_of(OP_NODE_OPEN, ++scene->tag, W1);
+    struct wire_request request = request_of(OP_NODE_OPEN, ++scene->tag, W1);
     request.kind = kind;
     request.ephemeral = true;
     return run(scene, &request, name);
@@ -45,9 +45,8 @@ static uint64_t have_open(struct scene *scene, const char *name, enum lease_kind
 
 static uint64_t hold(struct scene *scene, uint64_t session, const char *name, uint32_t wait_ms)
 {
-    struct service_request request = request_of(OP_LOCK_ACQUIRE, ++scene->tag, session);
-    request.wait = true;
-    request.wait_ms = wait_ms;
+    struct wire_request request = request_of(OP_LOCK_ACQUIRE, ++scene->tag, session);
+    request.wait_ms = wait_ms != 0 ? wait_ms : WIRE_FOR_EVER;
     request.delay_ms = 300;
     const uint64_t tag = run(scene, &request, name);
     pass(scene->cell, SERVICE_PROPOSE_DELAY_MS); /* If the lock isn't free, the command is
@@ -85,7 +84,7 @@ static struct scene set_up(void)
     const uint64_t instance = reply_to(cell, l)->stat.instance;
     scene.token = reply_to(cell, hold(&scene, W1, "/ls/test/l", 0))->token;
     scene.token_x = reply_to(cell, hold(&scene, W1, "/ls/test/x", 0))->token;
-    struct service_request close = request_of(OP_NODE_CLOSE, ++scene.tag, W1);
+    struct wire_request close = request_of(OP_NODE_CLOSE, ++scene.tag, W1);
     close.if_instance = instance; /* From now on only its lock keeps l from being deleted. */
     run(&scene, &close, "/ls/test/l");
     open_cache(cell, scene.m, 9, R1);
@@ -153,7 +152,7 @@ static void test_invalidations_of_each_command(void **state)
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         struct scene scene = set_up();
         const uint32_t from = received.count;
-        struct service_request request = request_of(rows[i].op, ++scene.tag, rows[i].session);
+        struct wire_request request = request_of(rows[i].op, ++scene.tag, rows[i].session);
         request.request = rows[i].session == 0 ? 0 : request.request;
         request.kind = rows[i].kind;
         request.create = rows[i].create;
@@ -169,7 +168,7 @@ static void test_invalidations_of_each_command(void **state)
         }
         /* The command is executed after the acknowledgement. */
         acknowledge_all(scene.cell, scene.m, ++scene.tag, R1);
-        assert_false(is_open(scene.cell, request.tag));
+        assert_false(is_open(scene.cell, request.caller.tag));
         assert_int_equal(held_count(scene.cell, scene.m), 0);
         cell_free(scene.cell);
     }
@@ -183,7 +182,7 @@ static void test_a_wait_that_ends(void **state)
     struct scene scene = set_up();
     const uint64_t waiting = hold(&scene, W2, "/ls/test/l", 0);
     uint32_t from = received.count;
-    struct service_request cancel = request_of(OP_LOCK_CANCEL, ++scene.tag, W2);
+    struct wire_request cancel = request_of(OP_LOCK_CANCEL, ++scene.tag, W2);
     cancel.cancel = waiting;
     run(&scene, &cancel, "");
     assert_string_equal(invalidated_since(&scene, from), "/ /l");
@@ -206,19 +205,19 @@ static void test_a_wait_that_ends(void **state)
 
 static uint64_t by_nobody(struct scene *scene, enum operation op, const char *name)
 {
-    struct service_request request = request_of(op, ++scene->tag, 0);
-    request.principal = bytes_of("nobody", 6);
+    struct wire_request request = request_of(op, ++scene->tag, 0);
+    request.caller.principal = bytes_of("nobody", 6);
     request.kind = LEASE_FILE;
     return run(scene, &request, name);
 }
 
 static void close_to_all_but_p(struct scene *scene, const char *name)
 {
-    struct service_request request = request_of(OP_NODE_SET_ACL, ++scene->tag, 0);
+    struct wire_request request = request_of(OP_NODE_SET_ACL, ++scene->tag, 0);
     request.acl[LEASE_WRITE] = request.acl[LEASE_CHANGE] = bytes_of("p", 1);
     run(scene, &request, name);
     acknowledge_all(scene->cell, scene->m, ++scene->tag, R1);
-    assert_int_equal(outcome_of(scene->cell, request.tag), SERVICE_DONE);
+    assert_int_equal(outcome_of(scene->cell, request.caller.tag), SERVICE_DONE);
 }
 
 /* A client without the right to write invalidates nothing, unless it may soon get that
@@ -247,7 +246,7 @@ static void test_denied_commands(void **state)
 
     /* A command that grants the right is under way, so later commands may take effect. */
     scene.cell->replica[scene.m].stalled = true;
-    struct service_request opening = request_of(OP_NODE_SET_ACL, ++scene.tag, 0);
+    struct wire_request opening = request_of(OP_NODE_SET_ACL, ++scene.tag, 0);
     opening.acl[LEASE_WRITE] = bytes_of("", 0);
     run(&scene, &opening, "/ls/test/x");
     assert_string_equal(invalidated_since(&scene, from), "/x");
@@ -257,7 +256,7 @@ static void test_denied_commands(void **state)
     assert_string_equal(invalidated_since(&scene, then), "/");
     scene.cell->replica[scene.m].stalled = false;
     settle(scene.cell);
-    assert_int_equal(outcome_of(scene.cell, opening.tag), SERVICE_DONE);
+    assert_int_equal(outcome_of(scene.cell, opening.caller.tag), SERVICE_DONE);
     assert_true(is_open(scene.cell, last));
     acknowledge_all(scene.cell, scene.m, ++scene.tag, R1);
     assert_refused(scene.cell, last, LEASE_LOCKED); /* W1 holds the lock. */

@@ -47,7 +47,7 @@ static void test_a_short_session_has_a_short_cache_lease(void **state)
     (void)state;
     uint32_t m;
     struct cell *cell = start(1, &m);
-    struct service_request request = cache_request_of(OP_SESSION_OPEN, 1, R1);
+    struct wire_request request = cache_request_of(OP_SESSION_OPEN, 1, R1);
     request.lease_ms = 2000;
     submit(cell, m, &request);
     settle(cell);
@@ -121,7 +121,7 @@ static void test_an_ended_session_has_no_cache(void **state)
     struct cell *cell = start_cached(1, &m);
     put(cell, m, 10, "/ls/test/x", "two");
     assert_true(is_open(cell, 10));
-    const struct service_request close = cache_request_of(OP_SESSION_CLOSE, 11, R1);
+    const struct wire_request close = cache_request_of(OP_SESSION_CLOSE, 11, R1);
     submit(cell, m, &close);
     settle(cell);
     assert_int_equal(outcome_of(cell, 11), SERVICE_DONE);
@@ -224,7 +224,7 @@ static void test_without_caches_a_new_master_does_not_wait(void **state)
     (void)state;
     uint32_t old;
     struct cell *cell = start_cached(3, &old);
-    const struct service_request close = cache_request_of(OP_SESSION_CLOSE, 5, R1);
+    const struct wire_request close = cache_request_of(OP_SESSION_CLOSE, 5, R1);
     submit(cell, old, &close);
     settle(cell);
     pass(cell, 500); /* The other replicas apply the close. */
@@ -276,7 +276,7 @@ static void test_a_clean_shutdown_waits_for_held_commands(void **state)
 
 static void open_ephemeral(struct cell *cell, uint32_t m, uint64_t tag, const char *name)
 {
-    struct service_request make = request_of(OP_NODE_OPEN, tag, W1);
+    struct wire_request make = request_of(OP_NODE_OPEN, tag, W1);
     make.name = bytes_of(name, strlen(name));
     make.ephemeral = true;
     submit(cell, m, &make);

@@ -66,7 +66,7 @@ struct letter {
     bool gone;
     bool invalidates;
     uint64_t tag;
-    struct service_request request;
+    struct wire_request request;
     struct service_reply reply;
     uint64_t number;
     bool named[NAMES];
@@ -128,7 +128,7 @@ static void ask_for(struct model *m, uint32_t reader, enum operation op, uint32_
                                                 .op = op};
     struct letter letter = {.client = r->client, .replica = r->replica, .up = true, .tag = tag};
     letter.request = request_of(op, tag, r->session);
-    letter.request.client = r->client;
+    letter.request.caller.client = r->client;
     letter.request.cache = true;
     letter.request.cache_number = number;
     letter.request.lease_ms = 4000;
@@ -366,17 +366,17 @@ static void look(void *context, uint32_t index, const struct service_output *out
 
 /* -------------------------------------------------------------------- writing */
 
-static struct service_request write_of(struct model *m, enum operation op, uint64_t session)
+static struct wire_request write_of(struct model *m, enum operation op, uint64_t session)
 {
-    struct service_request request = request_of(op, ++m->writes, session);
+    struct wire_request request = request_of(op, ++m->writes, session);
     request.request = session == 0 ? 0 : ++m->next_id;
-    request.client = session == 0 ? 1 + chance(m, 3) : 1;
-    request.principal =
+    request.caller.client = session == 0 ? 1 + chance(m, 3) : 1;
+    request.caller.principal =
         chance(m, 3) == 0 && session == 0 ? bytes_of(LEASE_ROOT, 4) : bytes_of("p", 1);
     return request;
 }
 
-static void write_node(struct model *m, struct service_request *request)
+static void write_node(struct model *m, struct wire_request *request)
 {
     const uint32_t name = 1 + chance(m, NAMES - 1);
     const bool directory = name == 3 || name == 6;
@@ -387,7 +387,7 @@ static void write_node(struct model *m, struct service_request *request)
     }
 }
 
-static void write_rights(struct service_request *request, bool list)
+static void write_rights(struct wire_request *request, bool list)
 {
     request->name = bytes_of(names[1], strlen(names[1]));
     request->acl[LEASE_READ] = list ? bytes_of("l", 1) : bytes_of("", 0);
@@ -399,14 +399,14 @@ static void write_something(struct model *m)
     uint64_t *writer = &m->writers[chance(m, WRITERS)];
     static const enum operation ops[] = {OP_NODE_PUT, OP_NODE_PUT, OP_NODE_CREATE,
                                          OP_NODE_DELETE, OP_NODE_SET_ACL};
-    struct service_request request;
+    struct wire_request request;
     if (m->writes >= WRITES_MAX) {
         return;
     }
     if (chance(m, 3) > 0) {
         request = write_of(m, ops[chance(m, sizeof ops / sizeof *ops)], 0);
         write_node(m, &request);
-        if (request.op == OP_NODE_SET_ACL) {
+        if (request.method == OP_NODE_SET_ACL) {
             write_rights(&request, chance(m, 2) == 0);
         }
     } else if (*writer == 0) {
@@ -425,7 +425,7 @@ static void write_something(struct model *m)
         write_node(m, &request);
         request.ephemeral = true;
         request.create = true;
-        request.wait = true;
+        request.wait_ms = WIRE_FOR_EVER;
         request.handle = chance(m, 3);
     }
     submit(m->cell, at, &request);
@@ -435,7 +435,7 @@ static void keep_writers_alive(struct model *m)
 {
     for (uint32_t i = 0; i < WRITERS; i++) {
         if (m->writers[i] != 0 && m->cell->now_ms % 300 == 0) {
-            const struct service_request request =
+            const struct wire_request request =
                 request_of(OP_SESSION_KEEPALIVE, 1, m->writers[i]);
             submit(m->cell, master_of(m), &request);
         }

@@ -27,7 +27,7 @@ static struct cell *start_holding(const char *suffix, uint32_t delay_ms, uint32_
     for (uint32_t i = 0; i < locks; i++) {
         char name[256];
         snprintf(name, sizeof name, "/ls/test/%u%s", i, suffix);
-        struct service_request request = acquire_of(2 + i, HOLDER, name);
+        struct wire_request request = acquire_of(2 + i, HOLDER, name);
         request.ephemeral = request.parents = suffix[0] != '\0';
         request.delay_ms = delay_ms;
         submit(cell, m, &request);
@@ -39,7 +39,7 @@ static struct cell *start_holding(const char *suffix, uint32_t delay_ms, uint32_
 
 static void close_holder(struct cell *cell, uint32_t index, uint64_t tag)
 {
-    struct service_request request = request_of(OP_SESSION_CLOSE, tag, HOLDER);
+    struct wire_request request = request_of(OP_SESSION_CLOSE, tag, HOLDER);
     request.request = CLOSE;
     submit(cell, index, &request);
     settle(cell);
@@ -72,8 +72,8 @@ static void a_close_waits_for_the_last_cleanup(void **state)
     cache_silently(cell, m);
     close_holder(cell, m, CLOSE);
     keepalive(cell, m, CLOSE + 1, HOLDER);
-    struct service_request elsewhere = request_of(OP_SESSION_KEEPALIVE, CLOSE + 2, HOLDER);
-    elsewhere.client = 2;
+    struct wire_request elsewhere = request_of(OP_SESSION_KEEPALIVE, CLOSE + 2, HOLDER);
+    elsewhere.caller.client = 2;
     submit(cell, m, &elsewhere);
     pass(cell, 200);
     assert_refused(cell, CLOSE + 2, LEASE_NO_SESSION);

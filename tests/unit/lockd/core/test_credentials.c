@@ -16,38 +16,38 @@ static const struct service_credential good = {
 
 static uint64_t last_tag;
 
-static struct service_request by_root(enum operation op, const char *name)
+static struct wire_request by_root(enum operation op, const char *name)
 {
-    struct service_request request = request_of(op, ++last_tag, /* session= */ 0);
-    request.principal = bytes_of(LEASE_ROOT, strlen(LEASE_ROOT));
+    struct wire_request request = request_of(op, ++last_tag, /* session= */ 0);
+    request.caller.principal = bytes_of(LEASE_ROOT, strlen(LEASE_ROOT));
     request.name = bytes_of(name, strlen(name));
     return request;
 }
 
-static void do_it(struct cell *cell, const struct service_request *request)
+static void do_it(struct cell *cell, const struct wire_request *request)
 {
     submit(cell, 0, request);
     settle(cell);
-    assert_int_equal(outcome_of(cell, request->tag), SERVICE_DONE);
+    assert_int_equal(outcome_of(cell, request->caller.tag), SERVICE_DONE);
 }
 
 static void put(struct cell *cell, const char *name, const char *content)
 {
-    struct service_request request = by_root(OP_NODE_PUT, name);
+    struct wire_request request = by_root(OP_NODE_PUT, name);
     request.content = bytes_of(content, strlen(content));
     do_it(cell, &request);
 }
 
 static void make_directory(struct cell *cell, const char *name)
 {
-    struct service_request request = by_root(OP_NODE_CREATE, name);
+    struct wire_request request = by_root(OP_NODE_CREATE, name);
     request.kind = LEASE_DIRECTORY;
     do_it(cell, &request);
 }
 
 static void protect(struct cell *cell, const char *name, const char *write, const char *change)
 {
-    struct service_request request = by_root(OP_NODE_SET_ACL, name);
+    struct wire_request request = by_root(OP_NODE_SET_ACL, name);
     request.acl[LEASE_WRITE] = bytes_of(write, strlen(write));
     request.acl[LEASE_CHANGE] = bytes_of(change, strlen(change));
     do_it(cell, &request);
@@ -169,7 +169,7 @@ static void changes_are_reported(void **state)
     assert_int_equal(revoked_count, 0); /* A new credential concerns nobody. */
     protect(cell, NAME, "admins", "admins");
     put(cell, NAME, "db sha256:" HASH);
-    const struct service_request request = by_root(OP_NODE_DELETE, NAME);
+    const struct wire_request request = by_root(OP_NODE_DELETE, NAME);
     do_it(cell, &request);
     assert_int_equal(revoked_count, 3);
     for (uint32_t i = 0; i < revoked_count; i++) {

@@ -38,7 +38,7 @@ static struct cell *start(void)
     }
     assert_int_equal(await_master(cell), 0);
     for (uint64_t session = 1; session <= SESSIONS + 1; session++) {
-        struct service_request request = request_of(OP_SESSION_OPEN, session, session);
+        struct wire_request request = request_of(OP_SESSION_OPEN, session, session);
         request.lease_ms = 60000;
         submit(cell, 0, &request);
     }
@@ -55,10 +55,10 @@ static void send_crowd(struct cell *cell, enum operation op)
 {
     cell->unchecked = true;
     for (uint32_t i = 0; i < CROWD; i++) {
-        struct service_request request =
+        struct wire_request request =
             acquire_of(FIRST_TAG + i, 1 + i % SESSIONS, "/ls/test/lock");
-        request.op = op;
-        request.client = request.session;
+        request.method = op;
+        request.caller.client = request.session;
         request.handle = i;
         request.limit = 1;
         request.name.size = op == OP_SESSION_KEEPALIVE ? 0 : request.name.size;
@@ -107,10 +107,10 @@ static void reads_time_out_together(void **state)
     (void)state;
     struct cell *cell = start();
     for (uint64_t i = 0; i < CROWD; i++) {
-        struct service_request read = request_of(OP_NODE_STAT, FIRST_TAG + i, /* session= */ 0);
+        struct wire_request read = request_of(OP_NODE_STAT, FIRST_TAG + i, /* session= */ 0);
         read.name = bytes_of("/ls/test/lock", 13);
         read.level = WIRE_SEQUENTIAL;
-        read.wait_ms = 500;
+        read.read_wait_ms = 500;
         read.min_revision = 1000;
         submit(cell, 1, &read);
     }
@@ -150,12 +150,12 @@ static void closed_connections_get_no_replies(void **state)
     const size_t before = cell->allocated;
     turn(cell, 0);
     const size_t step = before - cell->allocated;
-    struct service_request retry = acquire_of(/* tag= */ 200, SESSIONS, "/ls/test/lock");
-    retry.client = 99;
+    struct wire_request retry = acquire_of(/* tag= */ 200, SESSIONS, "/ls/test/lock");
+    retry.caller.client = 99;
     retry.request = FIRST_TAG + CROWD - 1;
     submit(cell, 0, &retry);
-    struct service_request close = request_of(OP_SESSION_CLOSE, /* tag= */ 201, SESSIONS);
-    close.client = 99;
+    struct wire_request close = request_of(OP_SESSION_CLOSE, /* tag= */ 201, SESSIONS);
+    close.caller.client = 99;
     settle(cell);
     assert_true(before - cell->allocated > 4 * step);
     submit(cell, 0, &close);
@@ -173,7 +173,7 @@ static void lists_that_skip_share_turns(void **state)
     struct cell *cell = start();
     send_crowd(cell, OP_LOCK_ACQUIRE);
     for (uint64_t i = 0; i < LISTS; i++) {
-        struct service_request list = request_of(OP_LOCK_LIST, FIRST_TAG + i, /* session= */ 0);
+        struct wire_request list = request_of(OP_LOCK_LIST, FIRST_TAG + i, /* session= */ 0);
         list.name = bytes_of("/ls/test/lock", 13);
         list.skip = CROWD;
         list.limit = 1;

@@ -8,7 +8,7 @@ enum { DELAY = 2000, DELAY_DRIFT = DELAY + DELAY / 100 };
 
 static void acquire_delayed(struct cell *cell, uint32_t m, uint64_t tag, uint64_t session)
 {
-    struct service_request request = acquire_of(tag, session, "/ls/test/lock");
+    struct wire_request request = acquire_of(tag, session, "/ls/test/lock");
     request.delay_ms = DELAY;
     submit(cell, m, &request);
     settle(cell);
@@ -17,8 +17,8 @@ static void acquire_delayed(struct cell *cell, uint32_t m, uint64_t tag, uint64_
 
 static void try_lock(struct cell *cell, uint32_t m, uint64_t tag, uint64_t session)
 {
-    struct service_request request = acquire_of(tag, session, "/ls/test/lock");
-    request.wait = false;
+    struct wire_request request = acquire_of(tag, session, "/ls/test/lock");
+    request.wait_ms = 0;
     request.handle = tag;
     submit(cell, m, &request);
     settle(cell);
@@ -68,7 +68,7 @@ static void closed_and_opened(void **state)
     open_session(cell, m, 1, 11);
     open_session(cell, m, 2, 12);
     acquire_delayed(cell, m, 3, 11);
-    struct service_request request = acquire_of(4, 12, "/ls/test/lock");
+    struct wire_request request = acquire_of(4, 12, "/ls/test/lock");
     request.delay_ms = LEASE_DELAY_MS_MAX + 1;
     submit(cell, m, &request);
     settle(cell);
@@ -93,7 +93,7 @@ static void closed_and_opened(void **state)
     assert_refused(cell, 9, LEASE_LOCKED);
 
     acquire(cell, m, 7, 12, "/ls/test/lock");
-    struct service_request limited = acquire_of(8, 12, "/ls/test/lock");
+    struct wire_request limited = acquire_of(8, 12, "/ls/test/lock");
     limited.handle = 8;
     limited.wait_ms = 500;
     submit(cell, m, &limited);
@@ -119,7 +119,7 @@ static void places(void **state)
     const uint32_t m = await_master(cell);
     for (uint64_t session = 11; session <= 12; session++) {
         open_session(cell, m, session, session);
-        struct service_request request = acquire_of(10 + session, session, "/ls/test/lock");
+        struct wire_request request = acquire_of(10 + session, session, "/ls/test/lock");
         request.mode = LEASE_SHARED;
         request.places = 2;
         request.delay_ms = session == 11 ? 2 * DELAY : DELAY;
@@ -130,17 +130,17 @@ static void places(void **state)
     pass(cell, LEASE + 1);
     assert_false(session_exists(cell, m, 11) || session_exists(cell, m, 12));
     open_session(cell, m, 1, 13);
-    struct service_request request = acquire_of(2, 13, "/ls/test/lock");
+    struct wire_request request = acquire_of(2, 13, "/ls/test/lock");
     request.mode = LEASE_SHARED;
     request.places = 2;
-    request.wait = false;
+    request.wait_ms = 0;
     submit(cell, m, &request);
     settle(cell);
     assert_refused(cell, 2, LEASE_LOCK_DELAY);
     assert_int_equal(seen.holder, 12);
     uint64_t tag = 100;
     keep_session_alive(cell, m, &tag, 13, seen.left_ms);
-    request.tag = request.request = 3;
+    request.caller.tag = request.request = 3;
     submit(cell, m, &request);
     settle(cell);
     assert_int_equal(outcome_of(cell, 3), SERVICE_DONE);
@@ -182,7 +182,7 @@ static void over_two_masters(void **state)
 
 static uint32_t transfer(struct cell *cell, uint32_t old)
 {
-    const struct service_request request = request_of(OP_CELL_TRANSFER, 99, /* session= */ 0);
+    const struct wire_request request = request_of(OP_CELL_TRANSFER, 99, /* session= */ 0);
     submit(cell, old, &request);
     pass(cell, 10);
     const uint32_t m = await_master(cell);
@@ -266,7 +266,7 @@ static void second_of(struct cell *cell, uint32_t m, uint64_t *tag, uint32_t ses
 {
     const uint64_t first = cell->now_ms * 1000;
     for (uint32_t i = 0; i < sessions; i++) {
-        struct service_request request = request_of(OP_SESSION_OPEN, /* tag= */ 0, first + i);
+        struct wire_request request = request_of(OP_SESSION_OPEN, /* tag= */ 0, first + i);
         request.lease_ms = LEASE;
         submit(cell, m, &request);
     }
@@ -281,7 +281,7 @@ static void second_of(struct cell *cell, uint32_t m, uint64_t *tag, uint32_t ses
 
 static void open_long(struct cell *cell, uint32_t m, uint64_t session, uint32_t lease_ms)
 {
-    struct service_request request = request_of(OP_SESSION_OPEN, session, session);
+    struct wire_request request = request_of(OP_SESSION_OPEN, session, session);
     request.lease_ms = lease_ms;
     submit(cell, m, &request);
     settle(cell);

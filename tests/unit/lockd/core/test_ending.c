@@ -10,14 +10,14 @@ enum { HUNG = 11, WAITER = 12, PARTNER = 21, DELAY = 500, DELAY_DRIFT = DELAY + 
 
 static const struct service_reply *end(struct cell *cell, uint64_t session)
 {
-    struct service_request request = request_of(OP_SESSION_END, next_tag(), 0);
+    struct wire_request request = request_of(OP_SESSION_END, next_tag(), 0);
     request.target_session = session;
     return &execute(cell, &request)->reply;
 }
 
 static void hold(struct cell *cell, uint64_t tag, uint64_t session)
 {
-    struct service_request request = acquire_of(tag, session, LOCK);
+    struct wire_request request = acquire_of(tag, session, LOCK);
     request.delay_ms = DELAY;
     assert_int_equal(execute(cell, &request)->reply.outcome, SERVICE_DONE);
 }
@@ -30,7 +30,7 @@ static struct cell *start_hung(uint32_t replicas)
     pass(cell, 500); /* The cell reaches the newest level. */
     make_directory(cell, "/ls/test/d");
     open_session(cell, m, 1, HUNG);
-    struct service_request request = request_of(OP_SESSION_OPEN, 2, WAITER);
+    struct wire_request request = request_of(OP_SESSION_OPEN, 2, WAITER);
     request.lease_ms = LEASE_SESSION_MS_MAX;
     assert_int_equal(execute(cell, &request)->reply.outcome, SERVICE_DONE);
     hold(cell, 3, HUNG);
@@ -78,7 +78,7 @@ static void all_its_requests_are_refused(void **state)
     assert_int_equal(end(cell, HUNG)->outcome, SERVICE_DONE);
     assert_int_equal(end(cell, HUNG)->outcome, SERVICE_DONE);
     for (uint64_t i = 0; i < sizeof ops / sizeof *ops; i++) {
-        struct service_request request = request_of(ops[i], 10 + i, HUNG);
+        struct wire_request request = request_of(ops[i], 10 + i, HUNG);
         request.name = operation_is(ops[i], OP_NAMES_NODE) ? word(LOCK) : word("");
         request.token = reply_to(cell, 3)->token;
         submit(cell, 0, &request);
@@ -113,7 +113,7 @@ static void other_refusals_are_unchanged(void **state)
     (void)state;
     struct cell *cell = start_hung(1);
     open_session(cell, 0, 5, PARTNER);
-    struct service_request request = acquire_of(6, PARTNER, LOCK);
+    struct wire_request request = acquire_of(6, PARTNER, LOCK);
     request.wait_ms = 100;
     submit(cell, 0, &request);
     assert_int_equal(end(cell, PARTNER)->outcome, SERVICE_DONE);
@@ -232,8 +232,8 @@ static void a_lock_arrives_at_an_ended_partner(void **state)
     try_name(p.west, OP_LOCK_LIST, LOCK);
     assert_in_range(listed_left_ms, DELAY / 2, DELAY_DRIFT);
     open_session(p.west, 0, 2, WAITER);
-    struct service_request request = acquire_of(3, WAITER, LOCK);
-    request.wait = false;
+    struct wire_request request = acquire_of(3, WAITER, LOCK);
+    request.wait_ms = 0;
     assert_int_equal(execute(p.west, &request)->reply.left_ms, listed_left_ms);
     pair_free(&p);
 }

@@ -39,13 +39,13 @@ static void names_the_limit(void **state)
     for (uint64_t session = 1; session <= 3; session++) {
         open_session(cell, 0, session, session);
     }
-    struct service_request request = request_of(OP_SESSION_OPEN, 4, 4);
+    struct wire_request request = request_of(OP_SESSION_OPEN, 4, 4);
     request.lease_ms = LEASE;
     submit(cell, 0, &request);
     expect(cell, SERVICE_LIMIT_SESSIONS, 3);
 
     request = acquire_of(5, 1, "/ls/test/e");
-    request.op = OP_NODE_OPEN;
+    request.method = OP_NODE_OPEN;
     request.ephemeral = true;
     submit(cell, 0, &request);
     expect(cell, SERVICE_LIMIT_OPENS, 0);

@@ -62,7 +62,7 @@ static void pass_with_stranger(struct cell *cell, uint32_t ms)
     cell->look = refuse_all;
     for (; ms > 0; ms--) {
         for (uint32_t i = 0; i < cell->count; i++) {
-            struct service_request list = request_of(OP_NODE_LIST, 1, /* session= */ 0);
+            struct wire_request list = request_of(OP_NODE_LIST, 1, /* session= */ 0);
             list.name = text("/ls/test");
             list.level = WIRE_STALE;
             if (cell->replica[i].s != NULL) {

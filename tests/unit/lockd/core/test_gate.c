@@ -26,11 +26,11 @@ static struct pair linked_group(uint32_t replicas)
 
 static enum service_outcome read_at(const struct pair *p, uint32_t index, enum wire_level level)
 {
-    struct service_request request = about(OP_NODE_GET, "/ls/g/d/f");
+    struct wire_request request = about(OP_NODE_GET, "/ls/g/d/f");
     request.level = level;
     submit(p->east, index, &request);
     settle(p->east);
-    return outcome_of(p->east, request.tag);
+    return outcome_of(p->east, request.caller.tag);
 }
 
 static void assert_serves(const struct pair *p, uint32_t index)
@@ -115,9 +115,9 @@ static void the_wait_costs_no_session(void **state)
 static void submit_put(struct cell *cell, uint64_t client, uint64_t tag, uint64_t number,
                        uint64_t ack_floor)
 {
-    struct service_request request = request_of(OP_NODE_PUT, tag, HOLDER);
+    struct wire_request request = request_of(OP_NODE_PUT, tag, HOLDER);
     request.name = word("/ls/g/d/f");
-    request.client = client;
+    request.caller.client = client;
     request.request = number;
     request.ack_floor = ack_floor;
     submit(cell, 0, &request);
@@ -246,12 +246,12 @@ static void rare_heartbeats_are_no_outage_and_leave_the_map_readable(void **stat
     }
     confirm(&p, 0, p.east->now_ms);
     pass(p.east, 2 * PAXOS_STANDING_MS);
-    struct service_request map = about(OP_NODE_GET, "/ls/g/" GROUP_FILE);
+    struct wire_request map = about(OP_NODE_GET, "/ls/g/" GROUP_FILE);
     map.level = WIRE_STALE;
     map.max_age_ms = SERVICE_MAP_READ_MS;
     submit(p.east, 0, &map);
     settle(p.east);
-    assert_int_equal(outcome_of(p.east, map.tag), SERVICE_DONE);
+    assert_int_equal(outcome_of(p.east, map.caller.tag), SERVICE_DONE);
     assert_serves(&p, 0);
     pair_free(&p);
 }

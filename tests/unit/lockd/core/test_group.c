@@ -23,8 +23,8 @@ static void bad_orders_take_no_slot(void **state)
     (void)state;
     struct pair p = pair_start(1);
     const struct group_order query = {.step = GROUP_LOOK}, thaw = {.step = GROUP_THAW};
-    const struct service_request take = take_of((struct group_ticket){1, 2});
-    const struct service_request empty = request_of(OP_GROUP_ORDER, next_tag(), 0);
+    const struct wire_request take = take_of((struct group_ticket){1, 2});
+    const struct wire_request empty = request_of(OP_GROUP_ORDER, next_tag(), 0);
     uint64_t slot = slot_of(p.east);
     assert_int_equal(outcome_of_order(p.east, OP_GROUP_ORDER, query), SERVICE_BAD_ORDER);
     assert_int_equal(outcome_of_order(p.east, OP_GROUP_QUERY, thaw), SERVICE_BAD_ORDER);
@@ -36,20 +36,20 @@ static void bad_orders_take_no_slot(void **state)
     change_map(&p, "");
     make_directory(p.east, "/ls/g/acl");
     try_name(p.east, OP_NODE_PUT, "/ls/g/acl/none");
-    struct service_request protect = about(OP_NODE_SET_ACL, "/ls/g/acl/none");
+    struct wire_request protect = about(OP_NODE_SET_ACL, "/ls/g/acl/none");
     protect.acl[LEASE_READ] = word("none");
     assert_int_equal(execute(p.east, &protect)->reply.rc, LEASE_OK);
     slot = slot_of(p.east);
     assert_int_equal(outcome_of_order(p.east, OP_GROUP_QUERY, query), SERVICE_REFUSED);
     assert_int_equal(outcome_of_order(p.east, OP_GROUP_ORDER, thaw), SERVICE_REFUSED);
     assert_int_equal(slot_of(p.east), slot);
-    const struct service_request late = take_of((struct group_ticket){1, 2});
+    const struct wire_request late = take_of((struct group_ticket){1, 2});
     assert_int_equal(execute(p.east, &late)->reply.outcome, SERVICE_DONE);
-    assert_int_equal(reply_to(p.east, late.tag)->content.size, 0);
+    assert_int_equal(reply_to(p.east, late.caller.tag)->content.size, 0);
 
     /* So may those whose list protects acl/, but no others. */
     const char *const lists[] = {"/ls/g/acl/all", "all", "none"};
-    struct service_request everyone = about(OP_NODE_PUT, lists[0]);
+    struct wire_request everyone = about(OP_NODE_PUT, lists[0]);
     everyone.content = word("*");
     assert_int_equal(execute(p.east, &everyone)->reply.rc, LEASE_OK);
     for (int i = 1; i <= 2; i++) {
@@ -69,10 +69,10 @@ static void names_of_the_group(void **state)
     assert_int_equal(try_name(p.west, OP_NODE_STAT, "/ls/g")->reply.outcome, SERVICE_BAD_NAME);
 
     /* A follower in no group refuses it, too. */
-    const struct service_request early = about(OP_NODE_STAT, "/ls/g");
+    const struct wire_request early = about(OP_NODE_STAT, "/ls/g");
     submit(p.west, (await_master(p.west) + 1) % 3, &early);
     settle(p.west);
-    assert_int_equal(outcome_of(p.west, early.tag), SERVICE_BAD_NAME);
+    assert_int_equal(outcome_of(p.west, early.caller.tag), SERVICE_BAD_NAME);
 
     /* East opens first, and sends a client to west. */
     seal_both(&p, "pin west w\n");
@@ -86,10 +86,10 @@ static void names_of_the_group(void **state)
     open_cell(&p, p.west);
 
     /* A member may lag, so it leaves the decision to the master. */
-    const struct service_request unknown = about(OP_NODE_STAT, "/ls/north");
+    const struct wire_request unknown = about(OP_NODE_STAT, "/ls/north");
     submit(p.west, (await_master(p.west) + 1) % 3, &unknown);
     settle(p.west);
-    assert_int_equal(outcome_of(p.west, unknown.tag), SERVICE_NOT_MASTER);
+    assert_int_equal(outcome_of(p.west, unknown.caller.tag), SERVICE_NOT_MASTER);
 
     /* The state on disk has the names, too. */
     pass(p.west, 2 * (uint64_t)SERVICE_SET_MS);
@@ -116,15 +116,15 @@ static void old_master_refuses_no_name(void **state)
     struct pair p = pair_start(3);
     const uint32_t m = await_master(p.west);
     const struct wire_watch watch = {.watch = 1, .name = word("/ls/g/w")};
-    const struct service_request put = about(OP_NODE_PUT, "/ls/g/w");
-    const struct service_txn txn = {.then = &put, .then_count = 1};
-    struct service_request requests[] = {
+    const struct wire_request put = about(OP_NODE_PUT, "/ls/g/w");
+    const struct wire_txn txn = {.then = &put, .then_count = 1};
+    struct wire_request requests[] = {
         about(OP_NODE_GET, "/ls/g/w"), about(OP_NODE_PUT, "/ls/g/w"),
         about(OP_NODE_PUT, "/ls/local/w"), request_of(OP_NODE_TXN, next_tag(), 0),
         request_of(OP_WATCH_ADD, next_tag(), 0)};
     const size_t count = sizeof requests / sizeof requests[0];
     requests[2].guard = (struct lease_guard){.path = word("/ls/g/w"), .token = 1};
-    requests[3].txn = &txn;
+    requests[3].txn = txn;
     requests[4].watches = &watch;
     requests[4].watches_count = 1;
     for (size_t i = 0; i < count; i++) {
@@ -137,12 +137,12 @@ static void old_master_refuses_no_name(void **state)
     p.west->replica[m].cut = true;
     for (int turn = 0; turn < 2; turn++) {
         for (size_t i = 0; i < count; i++) {
-            requests[i].tag = next_tag();
+            requests[i].caller.tag = next_tag();
             submit(p.west, m, &requests[i]);
         }
         pass(p.west, 3000);
         for (size_t i = 0; i < count; i++) {
-            assert_int_equal(outcome_of(p.west, requests[i].tag), SERVICE_NOT_MASTER);
+            assert_int_equal(outcome_of(p.west, requests[i].caller.tag), SERVICE_NOT_MASTER);
         }
     }
     pair_free(&p);
@@ -165,7 +165,7 @@ static void every_read_is_directed(void **state)
                                          OP_NODE_PUT};
     for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++) {
         for (unsigned level = WIRE_LINEARIZABLE; level <= WIRE_STALE; level++) {
-            struct service_request request = about(ops[i], "/ls/g/d/f");
+            struct wire_request request = about(ops[i], "/ls/g/d/f");
             request.level = (enum wire_level)level;
             const struct answer *answer = execute(p.east, &request);
             assert_int_equal(answer->reply.rc, LEASE_MOVED);
@@ -177,7 +177,7 @@ static void every_read_is_directed(void **state)
     const struct lease_migrations moves = try_name(p.east, OP_NODE_LIST, "/ls/g")->directions.moves;
     assert_true(moves.count > 0 && bytes_equal(moves.in_transit, word("d")));
 
-    const struct service_request take = take_of(give.ticket);
+    const struct wire_request take = take_of(give.ticket);
     assert_int_equal(execute(p.west, &take)->reply.outcome, SERVICE_DONE);
     assert_int_equal(try_name(p.west, OP_NODE_STAT, "/ls/g/d/f")->reply.rc, LEASE_OK);
     pair_free(&p);
@@ -188,11 +188,11 @@ static void deadlines_move_with_the_directory(void **state)
 {
     (void)state;
     struct pair p = group_start(1);
-    struct service_request timed = about(OP_NODE_PUT, "/ls/g/d/timed");
+    struct wire_request timed = about(OP_NODE_PUT, "/ls/g/d/timed");
     timed.ttl_ms = 2000;
     execute(p.east, &timed);
     open_session(p.east, 0, 1, 11);
-    struct service_request failing = acquire_of(2, 11, "/ls/g/d/delayed");
+    struct wire_request failing = acquire_of(2, 11, "/ls/g/d/delayed");
     failing.delay_ms = 2000;
     execute(p.east, &failing);
     pass(p.east, LEASE + 100);
@@ -202,7 +202,7 @@ static void deadlines_move_with_the_directory(void **state)
     open_session(p.east, 0, 3, 12);
     open_session(p.east, 0, 4, 13);
     acquire(p.east, 0, 5, 12, "/ls/g/d/f");
-    struct service_request waiting = acquire_of(6, 13, "/ls/g/d/f");
+    struct wire_request waiting = acquire_of(6, 13, "/ls/g/d/f");
     waiting.wait_ms = 5000;
     assert_null(execute(p.east, &waiting));
     announce(p.east, p.west);
@@ -255,7 +255,7 @@ static void the_master_withdraws(void **state)
     order(p.east,
           (struct group_order){.step = GROUP_PROBE, .peer = id_of(p.west), .name = word("d")});
     pass(p.east, GROUP_ANNOUNCE_MS - 1);
-    const struct service_request take = take_of((struct group_ticket){.number = 1});
+    const struct wire_request take = take_of((struct group_ticket){.number = 1});
     execute(p.east, &take); /* Any client may send it, so it shows no mover. */
     assert_int_equal(look(p.east).announced_count, 1);
     pass(p.east, 1);

@@ -55,17 +55,17 @@ static void a_move_ends_without_the_wait_of_a_new_master(void **state)
     open_cache(p.west, await_master(p.west), 1, 21);
     freeze(p.east, p.west, GROUP_FREEZE_MS_DEFAULT);
     const uint32_t east = fail_over(p.east), west = fail_over(p.west);
-    const struct service_request write = about(OP_NODE_PUT, "/ls/g/d/f");
+    const struct wire_request write = about(OP_NODE_PUT, "/ls/g/d/f");
     assert_null(execute(p.west, &write));
 
     const struct group_order give = copy_payload(p.east, p.west);
     order(p.east, give);
-    const struct service_request take = take_of(give.ticket); /* On the writer's connection. */
+    const struct wire_request take = take_of(give.ticket); /* On the writer's connection. */
     assert_int_equal(execute(p.west, &take)->reply.outcome, SERVICE_DONE);
     assert_int_equal(held_count(p.east, east), 0);
     assert_int_equal(held_count(p.west, west), 1);
     pass(p.west, CACHE_LEASE);
-    assert_int_equal(outcome_of(p.west, write.tag), SERVICE_DONE);
+    assert_int_equal(outcome_of(p.west, write.caller.tag), SERVICE_DONE);
     pair_free(&p);
 }
 
@@ -89,7 +89,7 @@ static void nothing_is_granted_behind_an_arrival(void **state)
     struct pair p = group_start(3);
     const uint32_t east = await_master(p.east), west = await_master(p.west);
     open_session(p.east, east, 1, 11);
-    struct service_request opening = request_of(OP_NODE_OPEN, 2, 11);
+    struct wire_request opening = request_of(OP_NODE_OPEN, 2, 11);
     opening.name = word("/ls/g/d/alive");
     opening.ephemeral = true;
     assert_int_equal(execute(p.east, &opening)->reply.rc, LEASE_OK);
@@ -103,10 +103,10 @@ static void nothing_is_granted_behind_an_arrival(void **state)
     for (uint32_t i = 0; i < 3; i++) {
         p.west->delay_ms[west][i] = 10;
     }
-    const struct service_request take = take_of(give.ticket);
-    struct service_request read = cache_request_of(OP_NODE_STAT, 3, 22);
+    const struct wire_request take = take_of(give.ticket);
+    struct wire_request read = cache_request_of(OP_NODE_STAT, 3, 22);
     read.name = opening.name;
-    const struct service_request closing = request_of(OP_SESSION_CLOSE, 4, 21);
+    const struct wire_request closing = request_of(OP_SESSION_CLOSE, 4, 21);
     execute(p.west, &take);
     pass(p.west, 2);
     execute(p.west, &read);
@@ -117,7 +117,7 @@ static void nothing_is_granted_behind_an_arrival(void **state)
     assert_int_equal(outcome_of(p.west, 4), SERVICE_DONE);
     assert_false(reply_to(p.west, 3)->cached);
 
-    read.tag = 5;
+    read.caller.tag = 5;
     read.name = word("/ls/g/d/f");
     execute(p.west, &read);
     pass(p.west, 50);

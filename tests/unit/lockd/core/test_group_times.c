@@ -14,7 +14,7 @@ static void pass_both(const struct pair *p, uint64_t ms)
 
 static void put_timed(struct cell *cell, const char *name, uint64_t ttl_ms)
 {
-    struct service_request timed = about(OP_NODE_PUT, name);
+    struct wire_request timed = about(OP_NODE_PUT, name);
     timed.ttl_ms = ttl_ms;
     assert_int_equal(execute(cell, &timed)->reply.rc, LEASE_OK);
 }
@@ -54,7 +54,7 @@ static void a_lock_delay_ends_on_time(void **state)
     (void)state;
     struct pair p = group_start(1);
     open_session(p.east, 0, 1, 11);
-    struct service_request failing = acquire_of(2, 11, "/ls/g/d/delayed");
+    struct wire_request failing = acquire_of(2, 11, "/ls/g/d/delayed");
     failing.delay_ms = 8 * STAY_MS + 50;
     execute(p.east, &failing);
     while (status_of(p.east, 0).counts.delayed == 0) {
@@ -127,7 +127,7 @@ static void a_new_master_continues_a_large_move(void **state)
     for (int i = 0; i <= GROUP_MIGRATION_BYTES_MAX / LEASE_CONTENT_MAX; i++) {
         char name[32];
         snprintf(name, sizeof name, "/ls/g/d/%d", i);
-        struct service_request file = about(OP_NODE_PUT, name);
+        struct wire_request file = about(OP_NODE_PUT, name);
         file.content = bytes_of(content, sizeof content);
         assert_int_equal(execute(p.east, &file)->reply.outcome, SERVICE_DONE);
     }

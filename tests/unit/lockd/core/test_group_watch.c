@@ -118,7 +118,7 @@ static void a_gap_does_not_hide_a_move(void **state)
     (void)state;
     struct pair p = group_start(1);
     struct watching *w = watching_new(p.east);
-    struct service_request shorten = request_of(OP_CELL_CONFIGURE, 1, 0);
+    struct wire_request shorten = request_of(OP_CELL_CONFIGURE, 1, 0);
     shorten.history_bytes = 1;
     execute(p.east, &shorten);
     watch_from(w, 1, "/ls/g/d", LEASE_ANY);
@@ -224,13 +224,13 @@ static void a_redirection_that_waits_for_events_keeps_its_endpoints(void **state
     watch_from(w, 1, "/ls/g/x", LEASE_ANY);
     service_slow(p.east->replica[0].s, 5, true);
     put(w, 0, 1, "/ls/g/x", "");
-    struct service_request read = about(OP_NODE_GET, "/ls/g/d/f");
-    read.client = 5;
+    struct wire_request read = about(OP_NODE_GET, "/ls/g/d/f");
+    read.caller.client = 5;
     assert_null(execute(p.east, &read));
     service_slow(p.east->replica[0].s, 5, false);
     put(w, 0, 2, "/ls/g/y", "");
-    assert_refused(p.east, read.tag, LEASE_MOVED);
-    assert_string_equal(answer_to(p.east, read.tag)->content, "w:1");
+    assert_refused(p.east, read.caller.tag, LEASE_MOVED);
+    assert_string_equal(answer_to(p.east, read.caller.tag)->content, "w:1");
     end(w, &p);
 }
 

@@ -8,41 +8,41 @@
 
 static uint64_t tags;
 
-static const struct service_reply *done(struct watching *w, struct service_request request)
+static const struct service_reply *done(struct watching *w, struct wire_request request)
 {
     submit(w->cell, 0, &request);
     settle(w->cell);
-    assert_int_equal(outcome_of(w->cell, request.tag), SERVICE_DONE);
-    return reply_to(w->cell, request.tag);
+    assert_int_equal(outcome_of(w->cell, request.caller.tag), SERVICE_DONE);
+    return reply_to(w->cell, request.caller.tag);
 }
 
-static struct service_request on_election(enum operation op)
+static struct wire_request on_election(enum operation op)
 {
-    struct service_request request = request_of(op, ++tags, 0);
+    struct wire_request request = request_of(op, ++tags, 0);
     request.name = bytes_of(ELECTION, strlen(ELECTION));
     return request;
 }
 
 static uint64_t leader(struct watching *w)
 {
-    struct service_request read = on_election(OP_NODE_GET);
+    struct wire_request read = on_election(OP_NODE_GET);
     assert_int_equal(done(w, read)->token, 0);
-    read.tag = ++tags;
+    read.caller.tag = ++tags;
     read.leader = true;
     return done(w, read)->token;
 }
 
 static uint64_t grant(struct watching *w, enum lease_mode mode)
 {
-    struct service_request request = acquire_of(++tags, 11, ELECTION);
+    struct wire_request request = acquire_of(++tags, 11, ELECTION);
     request.mode = mode;
     return done(w, request)->token;
 }
 
 static void set_change_list(struct watching *w, const char *list)
 {
-    struct service_request request = on_election(OP_NODE_SET_ACL);
-    request.principal = bytes_of("root", 4);
+    struct wire_request request = on_election(OP_NODE_SET_ACL);
+    request.caller.principal = bytes_of("root", 4);
     request.acl[LEASE_CHANGE] = bytes_of(list, strlen(list));
     done(w, request);
 }
@@ -90,9 +90,9 @@ static void a_change_of_access_lists_is_no_write(void **state)
     assert_int_equal(leader(w), token);
 
     /* The leader stays when the history has dropped its grant. */
-    struct service_request shorten = request_of(OP_CELL_CONFIGURE, ++tags, 0);
+    struct wire_request shorten = request_of(OP_CELL_CONFIGURE, ++tags, 0);
     shorten.history_bytes = 1;
-    shorten.principal = bytes_of("root", 4);
+    shorten.caller.principal = bytes_of("root", 4);
     done(w, shorten);
     w->cell->unchecked = true;
     while (status_of(w->cell, 0).report.history_floor < token) {

@@ -11,9 +11,9 @@
 
 /* ------------------------------------------------------------------ requests */
 
-static struct service_request read_of(uint64_t tag, enum wire_level level)
+static struct wire_request read_of(uint64_t tag, enum wire_level level)
 {
-    struct service_request request = request_of(OP_NODE_GET, tag, 0);
+    struct wire_request request = request_of(OP_NODE_GET, tag, 0);
     request.name = bytes_of(NAME, strlen(NAME));
     request.level = level;
     return request;
@@ -21,7 +21,7 @@ static struct service_request read_of(uint64_t tag, enum wire_level level)
 
 static void read_at(struct cell *cell, uint32_t index, uint64_t tag, enum wire_level level)
 {
-    const struct service_request request = read_of(tag, level);
+    const struct wire_request request = read_of(tag, level);
     submit(cell, index, &request);
 }
 
@@ -29,15 +29,15 @@ static void read_at(struct cell *cell, uint32_t index, uint64_t tag, enum wire_l
 static void read_behind(struct cell *cell, uint32_t index, uint64_t tag, uint64_t min_revision,
                         uint32_t wait_ms)
 {
-    struct service_request request = read_of(tag, WIRE_SEQUENTIAL);
+    struct wire_request request = read_of(tag, WIRE_SEQUENTIAL);
     request.min_revision = min_revision;
-    request.wait_ms = wait_ms;
+    request.read_wait_ms = wait_ms;
     submit(cell, index, &request);
 }
 
 static void read_fresh(struct cell *cell, uint32_t index, uint64_t tag, uint32_t max_age_ms)
 {
-    struct service_request request = read_of(tag, WIRE_STALE);
+    struct wire_request request = read_of(tag, WIRE_STALE);
     request.max_age_ms = max_age_ms;
     submit(cell, index, &request);
 }
@@ -235,7 +235,7 @@ static void no_read_overtakes_a_page_of_watches(void **state)
                                         .watched = WIRE_WATCHED_ALL,
                                         .from = LEASE_ANY,
                                         .if_instance = LEASE_ANY};
-    struct service_request request = request_of(OP_WATCH_ADD, 2, 0);
+    struct wire_request request = request_of(OP_WATCH_ADD, 2, 0);
     request.watches = &watch;
     request.watches_count = 1;
     submit(cell, m, &request);
@@ -345,7 +345,7 @@ static void an_unknown_age_is_too_old(void **state)
     assert_false(status_of(cell, f).report.has_age);
     read_at(cell, f, 2, WIRE_STALE);
     read_fresh(cell, f, 3, UINT32_MAX);
-    struct service_request request = read_of(4, WIRE_SEQUENTIAL);
+    struct wire_request request = read_of(4, WIRE_SEQUENTIAL);
     request.max_age_ms = UINT32_MAX;
     submit(cell, f, &request);
     settle(cell);
@@ -388,22 +388,22 @@ static void refusals_report_their_level(void **state)
     const uint32_t f = another(m);
     put(cell, m, 1, "a");
     pass(cell, 500);
-    struct service_request request = read_of(2, WIRE_STALE);
+    struct wire_request request = read_of(2, WIRE_STALE);
     request.name = bytes_of("/ls/test/none", 13);
     submit(cell, f, &request);
-    request.tag = 3;
+    request.caller.tag = 3;
     request.name = bytes_of("/ls/test/../x", 13);
     submit(cell, f, &request);
     request = read_of(4, WIRE_SEQUENTIAL);
     request.if_instance = 4711;
     submit(cell, f, &request);
     request = read_of(5, WIRE_STALE);
-    request.op = OP_NODE_LIST;
+    request.method = OP_NODE_LIST;
     request.name = bytes_of("/ls/test", 8);
     submit(cell, f, &request);
     uint8_t after[LEASE_COMPONENT_MAX + 1] = {0};
     request.after = bytes_of(after, sizeof after);
-    request.tag = 6;
+    request.caller.tag = 6;
     submit(cell, f, &request);
     settle(cell);
     assert_refused(cell, 2, LEASE_NO_NODE);
@@ -463,12 +463,12 @@ static void waiting_reads_have_a_limit(void **state)
     replica_start(cell, 0);
     await_master(cell);
     put(cell, 0, 1, "a");
-    struct service_request request = read_of(10, WIRE_SEQUENTIAL);
+    struct wire_request request = read_of(10, WIRE_SEQUENTIAL);
     request.min_revision = LEASE_ANY;
-    request.wait_ms = 1000;
+    request.read_wait_ms = 1000;
     for (uint64_t tag = 10; tag < 14; tag++) {
-        request.tag = tag;
-        request.client = tag;
+        request.caller.tag = tag;
+        request.caller.client = tag;
         submit(cell, 0, &request);
     }
     settle(cell);
@@ -498,8 +498,8 @@ static void many_answers_take_several_turns(void **state)
     struct cell *cell = cell_start(1);
     await_master(cell);
     for (uint64_t tag = 1; tag <= READS; tag++) {
-        struct service_request request = read_of(tag, WIRE_STALE);
-        request.op = OP_NODE_LIST;
+        struct wire_request request = read_of(tag, WIRE_STALE);
+        request.method = OP_NODE_LIST;
         request.name = bytes_of("/ls/test", 8);
         submit(cell, 0, &request);
     }

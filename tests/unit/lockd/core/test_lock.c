@@ -24,8 +24,8 @@ static void locks(void **state)
     struct cell *cell = cell_of_two(1, &m);
     acquire(cell, m, 3, 11, "/ls/test/lock");
     acquire(cell, m, 4, 12, "/ls/local/lock");
-    struct service_request request = acquire_of(5, 12, "/ls/test/lock");
-    request.wait = false;
+    struct wire_request request = acquire_of(5, 12, "/ls/test/lock");
+    request.wait_ms = 0;
     request.handle = 2;
     submit(cell, m, &request);
     settle(cell);
@@ -58,7 +58,7 @@ static void cancels_and_limits(void **state)
     struct cell *cell = cell_of_two(1, &m);
     acquire(cell, m, 3, 11, "/ls/test/lock");
     acquire(cell, m, 4, 12, "/ls/test/lock");
-    struct service_request request = acquire_of(5, 12, "/ls/test/lock");
+    struct wire_request request = acquire_of(5, 12, "/ls/test/lock");
     request.handle = 2;
     request.wait_ms = 300;
     submit(cell, m, &request);
@@ -74,7 +74,7 @@ static void cancels_and_limits(void **state)
     request = acquire_of(7, 12, "/ls/test/lock");
     request.handle = 2;
     request.request = 5;
-    request.client = 2;
+    request.caller.client = 2;
     request.wait_ms = 300;
     submit(cell, m, &request);
     pass(cell, 99);
@@ -112,10 +112,10 @@ static void forgotten_waiters(void **state)
     memset(name + 9, 'n', 200);
     acquire(cell, m, 3, 11, name);
     for (uint32_t i = 0; i < WAITERS; i++) {
-        struct service_request request = acquire_of(100 + i, 12, name);
+        struct wire_request request = acquire_of(100 + i, 12, name);
         request.handle = i;
         request.mode = LEASE_SHARED;
-        request.client = 10 + i % 7;
+        request.caller.client = 10 + i % 7;
         submit(cell, m, &request);
         if (i % 20 == 19) {
             pass(cell, SERVICE_PROPOSE_DELAY_MS);
@@ -124,7 +124,7 @@ static void forgotten_waiters(void **state)
     for (uint32_t client = 10; client < 14; client++) {
         service_disconnected(cell->replica[m].s, client);
     }
-    struct service_request retry = acquire_of(900, 12, name);
+    struct wire_request retry = acquire_of(900, 12, name);
     retry.request = 100;
     retry.handle = 0;
     submit(cell, m, &retry);
@@ -157,23 +157,23 @@ static void lists(void **state)
     ask(cell, m, OP_NODE_PUT, 1, 3, "/ls/test/free", "x");
     settle(cell);
 
-    struct service_request list = request_of(OP_LOCK_LIST, 20, 0);
+    struct wire_request list = request_of(OP_LOCK_LIST, 20, 0);
     submit(cell, m, &list);
-    list.tag = 21;
+    list.caller.tag = 21;
     list.limit = 3;
     submit(cell, m, &list);
-    list.tag = 22;
+    list.caller.tag = 22;
     list.limit = 1;
     list.skip = 1;
     list.name = bytes_of("/ls/test/b", 10);
     submit(cell, m, &list);
-    list.tag = 23;
+    list.caller.tag = 23;
     list.skip = 0;
     submit(cell, m, &list);
-    list.tag = 24;
+    list.caller.tag = 24;
     list.name = bytes_of("/ls/test/free", 13);
     submit(cell, m, &list);
-    list.tag = 25;
+    list.caller.tag = 25;
     list.name = bytes_of("/ls/test/none", 13);
     submit(cell, m, &list);
     settle(cell);
@@ -198,7 +198,7 @@ static void lists(void **state)
     cell->reads_max = 64;
     list.page_cursor = 0;
     for (uint32_t i = 0; i < 60; i++) {
-        list.tag = 100 + i;
+        list.caller.tag = 100 + i;
         submit(cell, m, &list);
     }
     settle(cell);
@@ -239,7 +239,7 @@ static void locks_when_space_is_low(void **state)
 
         /* The reserve is for sessions, but it isn't endless. */
         service_set_shortages(cell->replica[m].s, shortages[i].critical);
-        struct service_request request = request_of(OP_SESSION_OPEN, 8, 13);
+        struct wire_request request = request_of(OP_SESSION_OPEN, 8, 13);
         submit(cell, m, &request);
         acquire(cell, m, 9, 11, "/ls/test/a");
         request = request_of(OP_SESSION_CLOSE, 10, 12);
@@ -311,7 +311,7 @@ static void over_a_lost_master(void **state)
     pass(cell, 600);
     assert_int_equal(outcome_of(cell, 4), SERVICE_UNKNOWN); /* The lock may still be granted. */
 
-    struct service_request request = acquire_of(13, 11, "/ls/test/lock");
+    struct wire_request request = acquire_of(13, 11, "/ls/test/lock");
     request.request = 3;
     submit(cell, n, &request);
     request = acquire_of(14, 12, "/ls/test/lock");
@@ -343,7 +343,7 @@ static void a_retry_joins_a_wait_without_a_slot(void **state)
     acquire(cell, m, 4, 12, "/ls/test/lock");
     settle(cell);
     const uint64_t slot = status_of(cell, m).position.slot;
-    struct service_request retry = acquire_of(5, 12, "/ls/test/lock");
+    struct wire_request retry = acquire_of(5, 12, "/ls/test/lock");
     retry.request = 4;
     submit(cell, m, &retry);
     pass(cell, SERVICE_PROPOSE_DELAY_MS);
@@ -356,8 +356,8 @@ static void a_retry_joins_a_wait_without_a_slot(void **state)
     }
     settle(cell);
     const uint64_t later = status_of(cell, m).position.slot;
-    retry.tag = 9;
-    retry.acks = &(struct lease_range){100, 119};
+    retry.caller.tag = 9;
+    retry.acks[0] = (struct lease_range){100, 119};
     retry.acks_count = 1;
     submit(cell, m, &retry);
     pass(cell, SERVICE_PROPOSE_DELAY_MS);
@@ -365,7 +365,7 @@ static void a_retry_joins_a_wait_without_a_slot(void **state)
 
     /* The log answers a retry that acknowledges its own number, and all after that. */
     for (uint64_t tag = 6; tag <= 7; tag++) {
-        retry.tag = tag;
+        retry.caller.tag = tag;
         retry.ack_floor = tag == 6 ? 4 : 0;
         submit(cell, m, &retry);
         pass(cell, SERVICE_PROPOSE_DELAY_MS);

@@ -46,10 +46,10 @@ static void west_answers(const struct pair *p, uint32_t master, struct bytes map
 /* The outcome of a linearizable read of d/f at one replica of east. */
 static const struct service_reply *read_at(const struct pair *p, uint32_t index)
 {
-    const struct service_request request = about(OP_NODE_GET, "/ls/g/d/f");
+    const struct wire_request request = about(OP_NODE_GET, "/ls/g/d/f");
     submit(p->east, index, &request);
     settle(p->east);
-    return reply_to(p->east, request.tag);
+    return reply_to(p->east, request.caller.tag);
 }
 
 static void assert_serves(const struct pair *p, uint32_t index)
@@ -63,7 +63,7 @@ static void a_newer_map_without_the_cell_ends_its_service_for_good(void **state)
     struct pair p = watched_group(1);
     open_session(p.east, 0, 1, HOLDER);
     open_session(p.east, 0, 2, BYSTANDER);
-    const struct service_request lock = acquire_of(3, HOLDER, "/ls/g/d/f");
+    const struct wire_request lock = acquire_of(3, HOLDER, "/ls/g/d/f");
     assert_int_equal(execute(p.east, &lock)->reply.outcome, SERVICE_DONE);
 
     west_answers(&p, 0, map_of_west(&p, "g", 2));
@@ -78,7 +78,7 @@ static void a_newer_map_without_the_cell_ends_its_service_for_good(void **state)
     assert_int_equal(outcome_of(p.east, 6), SERVICE_DONE);
     assert_int_equal(read_at(&p, 0)->rc, LEASE_MOVED);
     assert_int_equal(try_name(p.east, OP_NODE_PUT, "/ls/g/new")->reply.rc, LEASE_MOVED);
-    struct service_request list = request_of(OP_LOCK_LIST, next_tag(), 0);
+    struct wire_request list = request_of(OP_LOCK_LIST, next_tag(), 0);
     list.limit = 10;
     const struct service_reply *listed = &execute(p.east, &list)->reply;
     assert_int_equal(listed->outcome, SERVICE_DONE);

@@ -5,9 +5,9 @@
  */
 #include "tests/unit/lockd/core/requests.h"
 
-static struct service_request open_of(uint64_t tag, uint64_t session, const char *name)
+static struct wire_request open_of(uint64_t tag, uint64_t session, const char *name)
 {
-    struct service_request request = request_of(OP_NODE_OPEN, tag, session);
+    struct wire_request request = request_of(OP_NODE_OPEN, tag, session);
     request.name = bytes_of(name, strlen(name));
     request.ephemeral = true;
     request.handle = session;
@@ -17,7 +17,7 @@ static struct service_request open_of(uint64_t tag, uint64_t session, const char
 static void close_node(struct cell *cell, uint32_t m, uint64_t tag, uint64_t session,
                        const char *name, uint64_t instance)
 {
-    struct service_request request = request_of(OP_NODE_CLOSE, tag, session);
+    struct wire_request request = request_of(OP_NODE_CLOSE, tag, session);
     request.name = bytes_of(name, strlen(name));
     request.handle = session;
     request.if_instance = instance;
@@ -39,7 +39,7 @@ static void ephemeral(void **state)
     const uint32_t m = await_master(cell);
     open_session(cell, m, 1, 11);
     open_session(cell, m, 2, 12);
-    struct service_request request = open_of(3, 11, "/ls/test/e");
+    struct wire_request request = open_of(3, 11, "/ls/test/e");
     request.content = bytes_of("here", 4);
     submit(cell, m, &request);
     request = open_of(4, 12, "/ls/test/e");
@@ -89,14 +89,14 @@ static void pinned(void **state)
     for (uint32_t round = 0; round < 3; round++) {
         for (uint32_t i = 0; i < OPS; i++) {
             const uint64_t tag = 100 + 10 * round + i;
-            struct service_request request = request_of(ops[i], tag, 11);
+            struct wire_request request = request_of(ops[i], tag, 11);
             request.name = bytes_of("/ls/test/f", 10);
             request.if_instance = instances[0];
             request.handle = tag;
             request.mode = LEASE_SHARED;
             submit(cell, m, &request);
         }
-        struct service_request list = request_of(OP_NODE_LIST, 200 + round, 11);
+        struct wire_request list = request_of(OP_NODE_LIST, 200 + round, 11);
         list.name = bytes_of("/ls/test/d", 10);
         list.if_instance = instances[1];
         submit(cell, m, &list);
@@ -112,7 +112,7 @@ static void pinned(void **state)
             }
             assert_int_equal(outcome_of(cell, 200), SERVICE_DONE);
             release(cell, m, 50, 11, "/ls/test/f", reply_to(cell, 104)->token);
-            struct service_request request = request_of(OP_LOCK_RELEASE, 51, 11);
+            struct wire_request request = request_of(OP_LOCK_RELEASE, 51, 11);
             request.name = bytes_of("/ls/test/f", 10);
             request.handle = 104;
             request.token = reply_to(cell, 104)->token;
@@ -133,7 +133,7 @@ static void pinned(void **state)
 static void check(struct cell *cell, uint32_t m, uint64_t tag, enum lease_mode mode,
                   uint64_t token)
 {
-    struct service_request request = request_of(OP_LOCK_CHECK, tag, 0);
+    struct wire_request request = request_of(OP_LOCK_CHECK, tag, 0);
     request.name = bytes_of("/ls/test/lock", 13);
     request.mode = mode;
     request.token = token;

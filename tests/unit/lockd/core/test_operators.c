@@ -28,11 +28,11 @@ static struct bytes text(const char *string)
     return bytes_of(string, strlen(string));
 }
 
-static struct service_request by(const char *principal, enum operation op, const char *name)
+static struct wire_request by(const char *principal, enum operation op, const char *name)
 {
-    struct service_request request = request_of(op, ++last_tag, /* session= */ 0);
-    request.principal = text(principal);
-    request.identified = strcmp(principal, LEASE_ROOT) != 0;
+    struct wire_request request = request_of(op, ++last_tag, /* session= */ 0);
+    request.caller.principal = text(principal);
+    request.caller.identified = strcmp(principal, LEASE_ROOT) != 0;
     request.name = text(name);
     request.history_bytes = 1 << 20;
     request.replica = 1;
@@ -40,24 +40,24 @@ static struct service_request by(const char *principal, enum operation op, const
 }
 
 static enum service_outcome run(struct cell *cell, uint32_t index,
-                                const struct service_request *request)
+                                const struct wire_request *request)
 {
     *denial = '\0';
     submit(cell, index, request);
     settle(cell);
-    return outcome_of(cell, request->tag);
+    return outcome_of(cell, request->caller.tag);
 }
 
 static void put(struct cell *cell, const char *name, const char *content)
 {
-    struct service_request request = by(LEASE_ROOT, OP_NODE_PUT, name);
+    struct wire_request request = by(LEASE_ROOT, OP_NODE_PUT, name);
     request.content = text(content);
     assert_int_equal(run(cell, 0, &request), SERVICE_DONE);
 }
 
 static void protect(struct cell *cell, const char *name, const char *write, const char *change)
 {
-    struct service_request request = by(LEASE_ROOT, OP_NODE_SET_ACL, name);
+    struct wire_request request = by(LEASE_ROOT, OP_NODE_SET_ACL, name);
     request.acl[LEASE_WRITE] = text(write);
     request.acl[LEASE_CHANGE] = text(change);
     assert_int_equal(run(cell, 0, &request), SERVICE_DONE);
@@ -82,7 +82,7 @@ static struct cell *start(uint32_t count, const char *operators)
 
 static bool may_configure(struct cell *cell, const char *principal)
 {
-    const struct service_request request = by(principal, OP_CELL_CONFIGURE, "");
+    const struct wire_request request = by(principal, OP_CELL_CONFIGURE, "");
     return run(cell, 0, &request) == SERVICE_DONE;
 }
 
@@ -111,15 +111,15 @@ static void only_listed_and_identified_clients_operate(void **state)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct cell *cell = start(1, rows[i].operators);
         if (rows[i].operators != NULL && strcmp(rows[i].operators, "missing") == 0) {
-            const struct service_request gone =
+            const struct wire_request gone =
                 by(LEASE_ROOT, OP_NODE_DELETE, "/ls/test/acl/missing");
             assert_int_equal(run(cell, 0, &gone), SERVICE_DONE);
         }
         for (size_t k = 0; k < sizeof ops / sizeof ops[0]; k++) {
-            struct service_request request = by(rows[i].principal, ops[k], "");
-            request.identified = rows[i].identified;
+            struct wire_request request = by(rows[i].principal, ops[k], "");
+            request.caller.identified = rows[i].identified;
             run(cell, 0, &request);
-            assert_refused(cell, request.tag, LEASE_DENIED);
+            assert_refused(cell, request.caller.tag, LEASE_DENIED);
             assert_denial(rows[i].denial);
         }
         assert_true(may_configure(cell, LEASE_ROOT));
@@ -136,11 +136,11 @@ static void a_change_of_the_list_counts_at_once(void **state)
     assert_true(!may_configure(cell, "bob") && may_configure(cell, "eve"));
 
     /* A later piece of a backup is no exception. */
-    struct service_request piece = by("bob", OP_CELL_BACKUP, "");
+    struct wire_request piece = by("bob", OP_CELL_BACKUP, "");
     piece.part_slot = 2;
     piece.part_at.size = 1;
     run(cell, 0, &piece);
-    assert_refused(cell, piece.tag, LEASE_DENIED);
+    assert_refused(cell, piece.caller.tag, LEASE_DENIED);
     cell_free(cell);
 }
 
@@ -148,14 +148,14 @@ static void a_piece_that_is_read_after_the_revocation_is_withheld(void **state)
 {
     (void)state;
     struct cell *cell = start(1, "operators");
-    const struct service_request request = by("bob", OP_CELL_BACKUP, "");
+    const struct wire_request request = by("bob", OP_CELL_BACKUP, "");
     submit(cell, 0, &request);
     put(cell, "/ls/test/acl/oncall", "eve\n");
-    assert_null(answer_to(cell, request.tag));
+    assert_null(answer_to(cell, request.caller.tag));
     service_part_read(cell->replica[0].s, cell->now_ms, &(struct paxos_part_wanted){.slot = 0},
                       /* tag= */ 1, &(struct paxos_part){.slot = 5, .data = text("rows")});
     turn(cell, 0);
-    assert_refused(cell, request.tag, LEASE_DENIED);
+    assert_refused(cell, request.caller.tag, LEASE_DENIED);
     cell_free(cell);
 }
 
@@ -194,9 +194,9 @@ static void an_operator_is_not_root(void **state)
                                          OP_NODE_SET_ACL, OP_GROUP_ORDER, OP_GROUP_QUERY};
     struct cell *cell = start(1, "operators");
     for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++) {
-        const struct service_request request = by("ann", ops[i], "/ls/test/acl/oncall");
+        const struct wire_request request = by("ann", ops[i], "/ls/test/acl/oncall");
         run(cell, 0, &request);
-        assert_refused(cell, request.tag, LEASE_DENIED);
+        assert_refused(cell, request.caller.tag, LEASE_DENIED);
     }
     assert_int_equal(service_relayed(cell->replica[0].s, cell->now_ms, text("ann"), text("x")),
                      SERVICE_REFUSED);
@@ -207,13 +207,13 @@ static void only_operators_see_quotas(void **state)
 {
     (void)state;
     struct cell *cell = start(1, "operators");
-    struct service_request request = by("ann", OP_CELL_CONFIGURE, "/ls/test/acl");
+    struct wire_request request = by("ann", OP_CELL_CONFIGURE, "/ls/test/acl");
     request.sets_quota = true;
     request.quota_nodes = request.quota_bytes = 1000;
     assert_int_equal(run(cell, 0, &request), SERVICE_DONE);
     for (int row = 0; row < 3; row++) {
         request = by(row == 1 ? "eve" : "ann", OP_CELL_OVERVIEW, "");
-        request.identified = row != 2;
+        request.caller.identified = row != 2;
         assert_int_equal(run(cell, 0, &request), SERVICE_DONE);
         assert_int_equal(quotas_listed, row == 0);
     }
@@ -227,9 +227,9 @@ static void a_follower_that_lags_redirects_a_new_operator(void **state)
     pass(cell, 200);
     cell->replica[1].cut = true;
     put(cell, "/ls/test/acl/oncall", "eve\n");
-    const struct service_request request = by("eve", OP_CELL_TRANSFER, "");
+    const struct wire_request request = by("eve", OP_CELL_TRANSFER, "");
     assert_int_equal(run(cell, 1, &request), SERVICE_NOT_MASTER);
-    assert_int_equal(reply_to(cell, request.tag)->master, 1);
+    assert_int_equal(reply_to(cell, request.caller.tag)->master, 1);
     cell_free(cell);
 }
 
@@ -244,8 +244,8 @@ static enum service_outcome order_import(struct cell *cell, enum znode_order kin
     } else if (kind == ZNODE_IMPORT_END) {
         write_u64(&w, znodes);
     }
-    struct service_request request = by("ann", OP_ZNODE_ORDER, "");
-    request.order = bytes_of(w.data, w.size);
+    struct wire_request request = by("ann", OP_ZNODE_ORDER, "");
+    request.content = bytes_of(w.data, w.size);
     return run(cell, 0, &request);
 }
 
@@ -293,7 +293,7 @@ static void a_full_cell_accepts_revocations_but_no_grants(void **state)
         service_set_shortages(cell->replica[0].s, PAXOS_DISK_LOW | PAXOS_DISK_CRITICAL |
                                                       PAXOS_MEMORY_LOW | PAXOS_MEMORY_CRITICAL);
         settle(cell);
-        struct service_request request = by(rows[i].principal, OP_NODE_PUT, rows[i].name);
+        struct wire_request request = by(rows[i].principal, OP_NODE_PUT, rows[i].name);
         request.content = text(rows[i].after);
         if (run(cell, 0, &request) != (rows[i].accepted ? SERVICE_DONE : SERVICE_LOW_SPACE)) {
             fail_msg("row %zu", i);

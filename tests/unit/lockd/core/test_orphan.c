@@ -12,7 +12,7 @@ static enum service_orphan_cause cause_at(const struct cell *cell, uint32_t inde
 static enum service_outcome read_at(struct cell *cell, uint32_t index, uint64_t tag,
                                     enum wire_level level)
 {
-    struct service_request request = request_of(OP_NODE_STAT, tag, 0);
+    struct wire_request request = request_of(OP_NODE_STAT, tag, 0);
     request.name = bytes_of("/ls/test", 8);
     request.level = level;
     submit(cell, index, &request);

@@ -100,7 +100,7 @@ static void status_is_reported(void **state)
 static void put_acl(struct cell *cell, uint32_t m, uint64_t tag, const char *name,
                     const char *acl)
 {
-    struct service_request request = request_of(OP_NODE_SET_ACL, tag, 0);
+    struct wire_request request = request_of(OP_NODE_SET_ACL, tag, 0);
     request.name = bytes_of(name, strlen(name));
     request.acl[LEASE_READ] = bytes_of(acl, strlen(acl));
     submit(cell, m, &request);
@@ -163,8 +163,8 @@ static void masters(void **state)
 static void limit(struct cell *cell, uint32_t m, uint64_t tag, const char *name,
                   const char *owner)
 {
-    struct service_request request = request_of(OP_CELL_CONFIGURE, tag, 0);
-    request.principal = bytes_of(LEASE_ROOT, strlen(LEASE_ROOT));
+    struct wire_request request = request_of(OP_CELL_CONFIGURE, tag, 0);
+    request.caller.principal = bytes_of(LEASE_ROOT, strlen(LEASE_ROOT));
     request.sets_quota = true;
     request.name = name == NULL ? bytes_of(NULL, 0) : bytes_of(name, strlen(name));
     request.owner = owner == NULL ? bytes_of(NULL, 0) : bytes_of(owner, strlen(owner));

@@ -53,7 +53,7 @@ static void the_master_tells_who_got_and_lost_what(void **state)
     open_session(cell, m, 1, 11);
     open_session(cell, m, 2, 12);
     open_session(cell, m, 3, 13);
-    struct service_request request = acquire_of(4, 11, "/ls/test/lock");
+    struct wire_request request = acquire_of(4, 11, "/ls/test/lock");
     request.delay_ms = 500;
     submit(cell, m, &request);
     acquire(cell, m, 5, 12, "/ls/test/lock");

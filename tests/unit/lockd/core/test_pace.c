@@ -69,7 +69,7 @@ static void put_deep(struct cell *cell, uint32_t index, uint64_t tag)
         name[size++] = '/';
         name[size++] = 'd';
     }
-    struct service_request request = request_of(OP_NODE_PUT, tag, /* session= */ 0);
+    struct wire_request request = request_of(OP_NODE_PUT, tag, /* session= */ 0);
     request.name = bytes_of(name, size);
     request.parents = true;
     submit(cell, index, &request);
@@ -183,7 +183,7 @@ static void a_master_behind_renews_sessions_and_delays_reads(void **state)
     assert_in_range(lag_of(cell, m), 1, 2 * PAXOS_WINDOW);
     keepalive(cell, m, 1001, 7);
     ask(cell, m, OP_NODE_GET, 2, 1002, "/ls/test/1", "");
-    struct service_request leased = request_of(OP_NODE_GET, 1003, /* session= */ 0);
+    struct wire_request leased = request_of(OP_NODE_GET, 1003, /* session= */ 0);
     leased.name = bytes_of("/ls/test/1", 10);
     leased.level = WIRE_LEASE;
     submit(cell, m, &leased);
@@ -240,7 +240,7 @@ static void a_checkpoint_has_the_members_of_its_slot(void **state)
     uint64_t slot = status_of(cell, m).paxos.chosen + 1;
     cell->look = look_at_members;
     cell->look_context = &slot;
-    struct service_request add = request_of(OP_MEMBER_ADD, 1000, /* session= */ 0);
+    struct wire_request add = request_of(OP_MEMBER_ADD, 1000, /* session= */ 0);
     add.replica = 4;
     add.address = bytes_of("d", 1);
     submit(cell, m, &add);

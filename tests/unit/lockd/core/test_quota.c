@@ -32,9 +32,9 @@ static void see(void *context, uint32_t index, const struct service_output *outp
     }
 }
 
-static struct service_request named(enum operation op, uint64_t tag, const char *name)
+static struct wire_request named(enum operation op, uint64_t tag, const char *name)
 {
-    struct service_request request = request_of(op, tag, 0);
+    struct wire_request request = request_of(op, tag, 0);
     request.name = bytes_of(name, strlen(name));
     return request;
 }
@@ -42,7 +42,7 @@ static struct service_request named(enum operation op, uint64_t tag, const char 
 static void limit(struct cell *cell, uint64_t tag, const char *name, const char *owner,
                   uint64_t nodes)
 {
-    struct service_request request = named(OP_CELL_CONFIGURE, tag, name);
+    struct wire_request request = named(OP_CELL_CONFIGURE, tag, name);
     request.sets_quota = true;
     request.owner = owner == NULL ? bytes_of(NULL, 0) : bytes_of(owner, strlen(owner));
     request.quota_nodes = nodes;
@@ -64,11 +64,11 @@ static void refusals(void **state)
     settle(cell);
 
     /* There is room for each of the two files, but not for both. */
-    const struct service_request operations[] = {named(OP_NODE_PUT, 0, "/ls/test/d/a"),
+    const struct wire_request operations[] = {named(OP_NODE_PUT, 0, "/ls/test/d/a"),
                                                  named(OP_NODE_PUT, 0, "/ls/test/d/b")};
-    const struct service_txn txn = {.then = operations, .then_count = 2};
-    struct service_request request = request_of(OP_NODE_TXN, 3, 0);
-    request.txn = &txn;
+    const struct wire_txn txn = {.then = operations, .then_count = 2};
+    struct wire_request request = request_of(OP_NODE_TXN, 3, 0);
+    request.txn = txn;
     submit(cell, 0, &request);
     settle(cell);
     assert_int_equal(seen.count, 1);

@@ -11,9 +11,9 @@ static const enum wire_level levels[] = {WIRE_LINEARIZABLE, WIRE_LEASE, WIRE_STA
 static void submit_get(struct cell *cell, uint64_t client, uint64_t tag, enum wire_level level,
                        const char *name)
 {
-    struct service_request read = request_of(OP_NODE_GET, tag, /* session= */ 0);
+    struct wire_request read = request_of(OP_NODE_GET, tag, /* session= */ 0);
     read.name = bytes_of(name, strlen(name));
-    read.client = client;
+    read.caller.client = client;
     read.level = level;
     submit(cell, 0, &read);
 }
@@ -34,7 +34,7 @@ static struct cell *start_flood(enum wire_level level)
         replica_start(cell, i);
     }
     assert_int_equal(await_master(cell), 0);
-    struct service_request write = request_of(OP_NODE_PUT, /* tag= */ 1, /* session= */ 0);
+    struct wire_request write = request_of(OP_NODE_PUT, /* tag= */ 1, /* session= */ 0);
     write.name = bytes_of("/ls/test/f", 10);
     write.content = bytes_of(content, sizeof content);
     submit(cell, 0, &write);

@@ -18,7 +18,7 @@ static void life_of_a_session(void **state)
     keep_session_alive(cell, m, &tag, 11, 5 * LEASE);
     assert_int_equal(reply_to(cell, tag)->lease_ms, LEASE);
 
-    const struct service_request close = request_of(OP_SESSION_CLOSE, 2, 11);
+    const struct wire_request close = request_of(OP_SESSION_CLOSE, 2, 11);
     submit(cell, m, &close);
     keepalive(cell, m, 3, 11);
     pass(cell, 100);
@@ -44,14 +44,14 @@ static void secrets(void **state)
     open_session(cell, m, 1, 11);
     const uint64_t slot = status_of(cell, m).position.slot;
     for (uint32_t i = 0; i < OPS; i++) {
-        struct service_request request = request_of(ops[i], 10 + i, 11);
+        struct wire_request request = request_of(ops[i], 10 + i, 11);
         request.name = bytes_of("/ls/test/f", 10);
         request.secret = bytes_of("secreT", 6);
         submit(cell, m, &request);
-        request.tag = 30 + i; /* A request of an unknown session. */
+        request.caller.tag = 30 + i; /* A request of an unknown session. */
         request.session = 12;
         submit(cell, m, &request);
-        request.tag = 50 + i;
+        request.caller.tag = 50 + i;
         request.session = 11;
         request.secret = bytes_of(NULL, 0);
         submit(cell, m, &request);
@@ -77,7 +77,7 @@ static void malformed(void **state)
     struct cell *cell = cell_start(1);
     const uint32_t m = await_master(cell);
     open_session(cell, m, 1, 11);
-    struct service_request request = acquire_of(2, 0, "/ls/test/f");
+    struct wire_request request = acquire_of(2, 0, "/ls/test/f");
     submit(cell, m, &request);
     request = acquire_of(3, 11, "/ls/test/f");
     request.request = 0;
@@ -371,7 +371,7 @@ static void a_new_master_gives_the_whole_lease(void **state)
     struct cell *cell = cell_start(3);
     uint32_t m = await_master(cell);
     pass(cell, 300);
-    struct service_request request = request_of(OP_SESSION_OPEN, 1, 11);
+    struct wire_request request = request_of(OP_SESSION_OPEN, 1, 11);
     request.lease_ms = 3 * LEASE;
     submit(cell, m, &request);
     pass(cell, 2 * LEASE);
@@ -392,7 +392,7 @@ static void many_expire(void **state)
     struct cell *cell = cell_start(1);
     const uint32_t m = await_master(cell);
     for (uint64_t i = 1; i <= SESSIONS; i++) {
-        struct service_request request = request_of(OP_SESSION_OPEN, i, 1000 + i);
+        struct wire_request request = request_of(OP_SESSION_OPEN, i, 1000 + i);
         request.lease_ms = LEASE;
         submit(cell, m, &request);
         if (i % 100 == 0) {
@@ -455,7 +455,7 @@ static void a_close_under_a_used_number_keeps_the_deadline(void **state)
     const uint32_t m = await_master(cell);
     open_session(cell, m, 1, 11);
     acquire(cell, m, 2, 11, "/ls/test/a");
-    struct service_request closing = request_of(OP_SESSION_CLOSE, 3, 11);
+    struct wire_request closing = request_of(OP_SESSION_CLOSE, 3, 11);
     closing.request = 2;
     submit(cell, m, &closing);
     settle(cell);

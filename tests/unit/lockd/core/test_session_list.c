@@ -53,18 +53,19 @@ static struct cell *start(uint32_t replicas)
     return cell;
 }
 
-static struct service_request by(const char *principal, enum operation op, uint64_t session,
+static struct wire_request by(const char *principal, enum operation op, uint64_t session,
                                  const char *name)
 {
-    struct service_request request = request_of(op, next_tag(), session);
-    request.principal = word(principal);
+    struct wire_request request = request_of(op, next_tag(), session);
+    request.caller.principal = word(principal);
     request.name = word(name);
     request.lease_ms = LEASE_SESSION_MS_MAX;
-    request.create = request.wait = true;
+    request.create = true;
+    request.wait_ms = WIRE_FOR_EVER;
     return request;
 }
 
-static void run(struct cell *cell, struct service_request request)
+static void run(struct cell *cell, struct wire_request request)
 {
     cell->answers_count = 0;
     submit(cell, await_master(cell), &request);
@@ -78,7 +79,7 @@ static struct cell *start_guarded(void)
     make_directory(cell, "/ls/test/acl");
     run(cell, by(LEASE_ROOT, OP_NODE_PUT, 0, "/ls/test/acl/none"));
     run(cell, by(LEASE_ROOT, OP_NODE_PUT, 0, "/ls/test/s"));
-    struct service_request close = by(LEASE_ROOT, OP_NODE_SET_ACL, 0, "/ls/test/s");
+    struct wire_request close = by(LEASE_ROOT, OP_NODE_SET_ACL, 0, "/ls/test/s");
     close.acl[LEASE_READ] = word("none");
     run(cell, close);
     for (uint64_t id = 1; id <= 3; id++) {
@@ -115,21 +116,21 @@ static void viewers_and_filters(void **state)
     };
     struct cell *cell = start_guarded();
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        struct service_request request = by(cases[i].viewer, OP_SESSION_LIST, 0, cases[i].name);
+        struct wire_request request = by(cases[i].viewer, OP_SESSION_LIST, 0, cases[i].name);
         request.owner = word(cases[i].owner);
         request.target_session = cases[i].subject;
         run(cell, request);
         if (cases[i].shown == NULL) {
-            assert_refused(cell, request.tag, LEASE_DENIED);
+            assert_refused(cell, request.caller.tag, LEASE_DENIED);
         } else {
-            assert_int_equal(outcome_of(cell, request.tag), SERVICE_DONE);
+            assert_int_equal(outcome_of(cell, request.caller.tag), SERVICE_DONE);
             assert_string_equal(page.text, cases[i].shown);
         }
     }
-    struct service_request end = by("ann", OP_SESSION_END, 0, "");
+    struct wire_request end = by("ann", OP_SESSION_END, 0, "");
     end.target_session = 1;
     run(cell, end);
-    assert_refused(cell, end.tag, LEASE_DENIED);
+    assert_refused(cell, end.caller.tag, LEASE_DENIED);
     cell_free(cell);
 }
 
@@ -158,7 +159,7 @@ static uint32_t list_all(struct cell *cell, const char *owner, uint32_t expected
     uint32_t pages = 0, count = 0;
     page.next = 0;
     do {
-        struct service_request request = by("p", OP_SESSION_LIST, 0, "");
+        struct wire_request request = by("p", OP_SESSION_LIST, 0, "");
         request.owner = word(owner);
         request.page_cursor = page.next;
         run(cell, request);
@@ -176,7 +177,7 @@ static void pages_and_turns_are_limited(void **state)
     enum { SESSIONS = 2048 + 100 /* Above SESSION_LIST_WORK. */, LONG_NAMED = 100 };
     struct cell *cell = start(1);
     for (uint64_t id = 1; id <= SESSIONS; id++) {
-        const struct service_request request =
+        const struct wire_request request =
             by(id == SESSIONS ? "last" : "p", OP_SESSION_OPEN, id, "");
         submit(cell, 0, &request);
         if (id % 50 == 0 || id == SESSIONS) {
@@ -187,12 +188,12 @@ static void pages_and_turns_are_limited(void **state)
     assert_int_equal(list_all(cell, "", SESSIONS), SESSIONS / SERVICE_SESSIONS_PAGE + 1);
     assert_int_equal(list_all(cell, "last", 1), 2);
 
-    struct service_request costly = by("p", OP_SESSION_LIST, 0, "");
+    struct wire_request costly = by("p", OP_SESSION_LIST, 0, "");
     costly.owner = word("last");
     submit(cell, 0, &costly);
-    costly.tag = next_tag();
+    costly.caller.tag = next_tag();
     run(cell, costly);
-    assert_int_equal(outcome_of(cell, costly.tag), SERVICE_DONE);
+    assert_int_equal(outcome_of(cell, costly.caller.tag), SERVICE_DONE);
     assert_int_equal(page.pages_in_turn, 1);
 
     char name[LEASE_PATH_MAX] = "/ls/test";

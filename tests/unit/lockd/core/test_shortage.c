@@ -34,11 +34,11 @@ static struct bytes text(const char *string)
     return bytes_of(string, strlen(string));
 }
 
-static struct service_request by(const char *principal, enum operation op, uint64_t session,
+static struct wire_request by(const char *principal, enum operation op, uint64_t session,
                                  const char *name)
 {
-    struct service_request request = request_of(op, ++last_tag, session);
-    request.principal = text(principal);
+    struct wire_request request = request_of(op, ++last_tag, session);
+    request.caller.principal = text(principal);
     request.name = text(name);
     request.lease_ms = LEASE_SESSION_MS_MAX;
     request.mode = LEASE_SHARED;
@@ -47,12 +47,12 @@ static struct service_request by(const char *principal, enum operation op, uint6
 }
 
 /* False: it was refused for lack of memory. */
-static bool admits(struct cell *cell, struct service_request request)
+static bool admits(struct cell *cell, struct wire_request request)
 {
     *detail = '\0';
     submit(cell, master, &request);
     settle(cell);
-    const enum service_outcome outcome = outcome_of(cell, request.tag);
+    const enum service_outcome outcome = outcome_of(cell, request.caller.tag);
     assert_true(outcome == SERVICE_DONE || outcome == SERVICE_REFUSED ||
                 outcome == SERVICE_LOW_MEMORY);
     return outcome != SERVICE_LOW_MEMORY;
@@ -61,7 +61,7 @@ static bool admits(struct cell *cell, struct service_request request)
 static bool writes(struct cell *cell, const char *principal, const char *name, size_t size)
 {
     static const uint8_t content[16 * 1024];
-    struct service_request request = by(principal, OP_NODE_PUT, /* session= */ 0, name);
+    struct wire_request request = by(principal, OP_NODE_PUT, /* session= */ 0, name);
     request.content = bytes_of(content, size);
     return admits(cell, request);
 }
@@ -157,7 +157,7 @@ static void large_sessions_stop_growing_but_can_release(void **state)
     assert_true(opens_session(cell, "bob", HOLDER) && opens_session(cell, "bob", IDLE));
     while (user(cell, "bob").session_bytes < 300 * 1024) {
         for (int i = 0; i < 32; i++) {
-            struct service_request request = by("bob", OP_LOCK_ACQUIRE, HOLDER, "/ls/test/lock");
+            struct wire_request request = by("bob", OP_LOCK_ACQUIRE, HOLDER, "/ls/test/lock");
             request.ack_floor = request.request - 1;
             submit(cell, master, &request);
         }
@@ -176,7 +176,7 @@ static void large_sessions_stop_growing_but_can_release(void **state)
     assert_true(opens_session(cell, "ann", OTHER));
     assert_true(admits(cell, by("ann", OP_LOCK_ACQUIRE, OTHER, "/ls/test/lock")));
 
-    struct service_request retry = by("bob", OP_LOCK_ACQUIRE, HOLDER, "/ls/test/lock");
+    struct wire_request retry = by("bob", OP_LOCK_ACQUIRE, HOLDER, "/ls/test/lock");
     retry.request = last;
     assert_true(admits(cell, retry));
     assert_true(admits(cell, by("bob", OP_LOCK_RELEASE, HOLDER, "/ls/test/lock")));
@@ -214,11 +214,11 @@ static void lock_delays_count_for_the_failed_holder(void **state)
     enum { LOCKS = 100, DELAY_MS = 20000 };
     struct cell *cell = start(1);
     assert_true(writes(cell, "ann", "/ls/test/lock", 0));
-    struct service_request open = by("bob", OP_SESSION_OPEN, 1, "");
+    struct wire_request open = by("bob", OP_SESSION_OPEN, 1, "");
     open.lease_ms = 5000;
     assert_true(admits(cell, open));
     for (uint32_t i = 0; i < LOCKS; i++) {
-        struct service_request acquire = by("bob", OP_LOCK_ACQUIRE, 1, "/ls/test/lock");
+        struct wire_request acquire = by("bob", OP_LOCK_ACQUIRE, 1, "/ls/test/lock");
         acquire.delay_ms = DELAY_MS;
         assert_true(admits(cell, acquire));
     }

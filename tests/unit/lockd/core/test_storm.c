@@ -41,12 +41,12 @@ static void attempt(struct storm *storm, struct caller *c)
     }
     c->tag = ++storm->tag;
     c->asked_ms = storm->cell->now_ms;
-    struct service_request request = request_of(c->op, c->tag, c->session);
-    request.client = (uint64_t)(c - storm->callers) + 1;
+    struct wire_request request = request_of(c->op, c->tag, c->session);
+    request.caller.client = (uint64_t)(c - storm->callers) + 1;
     request.request = c->request;
     request.ack_floor = c->request - 1;
     request.name = bytes_of("/ls/test/lock", 13);
-    request.wait = true;
+    request.wait_ms = WIRE_FOR_EVER;
     request.create = true;
     request.token = c->token;
     request.lease_ms = LEASE;

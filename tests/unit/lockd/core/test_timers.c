@@ -12,7 +12,7 @@
 static void put_ttl(struct cell *cell, uint32_t m, uint64_t tag, const char *name,
                     uint64_t ttl_ms)
 {
-    struct service_request request = request_of(OP_NODE_PUT, tag, /* session= */ 0);
+    struct wire_request request = request_of(OP_NODE_PUT, tag, /* session= */ 0);
     request.name = bytes_of(name, strlen(name));
     request.content = bytes_of("x", 1);
     request.ttl_ms = ttl_ms;

@@ -12,7 +12,7 @@ static void a_txn_is_answered_after_two_rounds(void **state)
     (void)state;
     struct scene *s = scene_start(3);
     const uint64_t east = slot_of(s->east), west = slot_of(s->west);
-    const struct service_request request = about(OP_NODE_TXN, "");
+    const struct wire_request request = about(OP_NODE_TXN, "");
     const uint32_t master = await_master(s->east);
     for (uint32_t i = 0; i < 3; i++) {
         s->east->delay_ms[master][i] = 5;
@@ -24,7 +24,7 @@ static void a_txn_is_answered_after_two_rounds(void **state)
     carry(s, TWOPHASE_VOTE);
     assert_int_equal(slot_of(s->east), east);
     pass(s->east, 10);
-    assert_int_equal(outcome_of(s->east, request.tag), SERVICE_DONE);
+    assert_int_equal(outcome_of(s->east, request.caller.tag), SERVICE_DONE);
     assert_int_equal(slot_of(s->east), east + 2);
     assert_int_equal(slot_of(s->west), west + 1);
 
@@ -45,20 +45,20 @@ static void a_refusal_of_one_cell_is_the_outcome(void **state)
 {
     (void)state;
     struct scene *s = scene_start(1);
-    const struct service_request request = about(OP_NODE_TXN, "");
+    const struct wire_request request = about(OP_NODE_TXN, "");
     submit_both(s->east, request, EAST_FILE, "/ls/g/w/missing/f", "new");
     settle(s->east);
     carry(s, TWOPHASE_PREPARE);
     carry(s, TWOPHASE_VOTE);
-    assert_refused(s->east, request.tag, LEASE_NO_PARENT);
+    assert_refused(s->east, request.caller.tag, LEASE_NO_PARENT);
     assert_int_equal(lease_txn_result(bytes_of(s->results, s->results_size)).index, 1);
     carry(s, TWOPHASE_ABORT);
 
-    const struct service_request astray = about(OP_NODE_TXN, "");
+    const struct wire_request astray = about(OP_NODE_TXN, "");
     submit_both(s->east, astray, WEST_FILE, EAST_FILE, "new");
     settle(s->east);
-    assert_refused(s->east, astray.tag, LEASE_MOVED);
-    assert_int_equal(answer_to(s->east, astray.tag)->directions.cell, id_of(s->west));
+    assert_refused(s->east, astray.caller.tag, LEASE_MOVED);
+    assert_int_equal(answer_to(s->east, astray.caller.tag)->directions.cell, id_of(s->west));
     assert_int_equal(s->count, 0);
     assert_ended(s, "old");
     scene_free(s);
@@ -75,7 +75,7 @@ static void only_replicas_and_administrators_relay(void **state)
     assert_int_equal(relay_to(s->west, master, "q", &relay), SERVICE_DONE); /* No ACLs yet. */
     make_directory(s->west, "/ls/west/acl");
     put(s->west, master, next_tag(), "/ls/west/acl/admins", "p");
-    struct service_request protect = about(OP_NODE_SET_ACL, "/ls/west/acl");
+    struct wire_request protect = about(OP_NODE_SET_ACL, "/ls/west/acl");
     protect.acl[LEASE_WRITE] = word("admins");
     protect.acl[LEASE_CHANGE] = word("admins");
     assert_int_equal(execute(s->west, &protect)->reply.outcome, SERVICE_DONE);
@@ -167,14 +167,14 @@ static void a_release_waits_only_while_votes_may_count(void **state)
     (void)state;
     struct scene *s = scene_start(1);
     open_session(s->west, 0, next_tag(), SESSION);
-    const struct service_request lock = acquire_of(next_tag(), SESSION, WEST_FILE);
+    const struct wire_request lock = acquire_of(next_tag(), SESSION, WEST_FILE);
     const uint64_t token = execute(s->west, &lock)->reply.token;
     prepare_both(s, 0);
-    struct service_request request = request_of(OP_LOCK_RELEASE, next_tag(), SESSION);
+    struct wire_request request = request_of(OP_LOCK_RELEASE, next_tag(), SESSION);
     request.name = word(WEST_FILE);
     request.token = token;
     for (uint64_t ms = 0; ms <= 3000; ms += 100) {
-        request.tag = next_tag();
+        request.caller.tag = next_tag();
         const enum lease_rc rc = execute(s->west, &request)->reply.rc;
         assert_true(ms >= 2400 || rc == LEASE_PAUSED);
         assert_true(ms < 2900 || rc == LEASE_OK);
@@ -286,7 +286,7 @@ static void a_failed_link_needs_no_timeout(void **state)
 
 static void open_long_session(struct cell *cell)
 {
-    struct service_request request = request_of(OP_SESSION_OPEN, next_tag(), SESSION);
+    struct wire_request request = request_of(OP_SESSION_OPEN, next_tag(), SESSION);
     request.lease_ms = LONG_LEASE;
     assert_int_equal(execute(cell, &request)->reply.outcome, SERVICE_DONE);
 }
@@ -346,7 +346,7 @@ static void the_client_is_not_needed_but_its_session_is(void **state)
         open_long_session(s->east);
         const uint64_t tag = prepare_both(s, SESSION);
         if (closes) {
-            const struct service_request end = request_of(OP_SESSION_CLOSE, 6, SESSION);
+            const struct wire_request end = request_of(OP_SESSION_CLOSE, 6, SESSION);
             execute(s->east, &end);
         } else {
             service_disconnected(s->east->replica[0].s, /* client= */ 1);

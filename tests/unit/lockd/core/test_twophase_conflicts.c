@@ -8,11 +8,11 @@ enum { SESSION = 11, OTHER_CLIENT = 2, WAITING_MAX = 256, WAIT_MS = 250 };
 
 static uint64_t write_as(struct scene *s, uint64_t client, const char *east, const char *west)
 {
-    struct service_request request = about(OP_NODE_TXN, "");
-    request.client = client;
+    struct wire_request request = about(OP_NODE_TXN, "");
+    request.caller.client = client;
     submit_both(s->east, request, east, west, "other");
     settle_delayed(s->east);
-    return request.tag;
+    return request.caller.tag;
 }
 
 static void conflicting_txns_commit_in_order_with_one_entry_each(void **state)
@@ -74,14 +74,14 @@ static void the_number_of_waiting_txns_is_limited(void **state)
     (void)state;
     struct scene *s = scene_start(1);
     prepare_both(s, 0);
-    struct service_request request;
+    struct wire_request request;
     for (uint32_t i = 0; i <= WAITING_MAX; i++) {
         request = about(OP_NODE_TXN, "");
         submit_both(s->east, request, EAST_FILE, WEST_FILE, "never");
     }
     settle(s->east);
-    assert_refused(s->east, request.tag, LEASE_PAUSED);
-    assert_true(is_open(s->east, request.tag - 1));
+    assert_refused(s->east, request.caller.tag, LEASE_PAUSED);
+    assert_true(is_open(s->east, request.caller.tag - 1));
     scene_free(s);
 }
 
@@ -108,7 +108,7 @@ static void a_retry_does_not_overtake_its_waiting_original(void **state)
 {
     (void)state;
     struct scene *s = scene_start(1);
-    struct service_request open = request_of(OP_SESSION_OPEN, next_tag(), SESSION);
+    struct wire_request open = request_of(OP_SESSION_OPEN, next_tag(), SESSION);
     open.lease_ms = LONG_LEASE;
     assert_int_equal(execute(s->east, &open)->reply.outcome, SERVICE_DONE);
     prepare_both(s, 0);
@@ -125,20 +125,20 @@ static bool start_sized(struct scene *s, const char *principal, size_t size)
 {
     static const uint8_t content[LEASE_CONTENT_MAX];
     char east[32], west[32];
-    struct service_request request = about(OP_NODE_TXN, "");
-    snprintf(east, sizeof east, "/ls/g/d/%u", (unsigned)request.tag);
-    snprintf(west, sizeof west, "/ls/g/w/%u", (unsigned)request.tag);
-    struct service_request puts[] = {about(OP_NODE_PUT, east), about(OP_NODE_PUT, west)};
+    struct wire_request request = about(OP_NODE_TXN, "");
+    snprintf(east, sizeof east, "/ls/g/d/%u", (unsigned)request.caller.tag);
+    snprintf(west, sizeof west, "/ls/g/w/%u", (unsigned)request.caller.tag);
+    struct wire_request puts[] = {about(OP_NODE_PUT, east), about(OP_NODE_PUT, west)};
     puts[1].content = bytes_of(content, size);
-    const struct service_txn txn = {.then = puts, .then_count = 2};
-    request.txn = &txn;
-    request.principal = word(principal);
+    const struct wire_txn txn = {.then = puts, .then_count = 2};
+    request.txn = txn;
+    request.caller.principal = word(principal);
     submit(s->east, await_master(s->east), &request);
     settle_delayed(s->east);
-    if (!is_open(s->east, request.tag)) {
-        assert_paused(s->east, request.tag, LEASE_PAUSE_OUTRANKED);
+    if (!is_open(s->east, request.caller.tag)) {
+        assert_paused(s->east, request.caller.tag, LEASE_PAUSE_OUTRANKED);
     }
-    return is_open(s->east, request.tag);
+    return is_open(s->east, request.caller.tag);
 }
 
 static void large_txns_leave_room_for_small_ones_and_for_other_users(void **state)

@@ -19,10 +19,10 @@ static struct relay commit_at_coordinator(struct scene *s)
 static uint64_t read_west(struct scene *s, enum operation op, const char *name,
                           enum wire_level level)
 {
-    struct service_request request = about(op, name);
+    struct wire_request request = about(op, name);
     request.level = level;
     execute(s->west, &request);
-    return request.tag;
+    return request.caller.tag;
 }
 
 /* -------------------------------------------------------------------- reads */
@@ -190,11 +190,11 @@ static void nothing_near_a_reservation_is_cached(void **state)
     (void)state;
     struct scene *s = scene_start(1);
     open_cache(s->west, 0, 1, CACHE);
-    const struct service_request operations[] = {about(OP_NODE_PUT, EAST_FILE),
+    const struct wire_request operations[] = {about(OP_NODE_PUT, EAST_FILE),
                                                  about(OP_NODE_GET, WEST_FILE)};
-    const struct service_txn txn = {.then = operations, .then_count = 2};
-    struct service_request request = about(OP_NODE_TXN, "");
-    request.txn = &txn;
+    const struct wire_txn txn = {.then = operations, .then_count = 2};
+    struct wire_request request = about(OP_NODE_TXN, "");
+    request.txn = txn;
     execute(s->east, &request);
     carry(s, TWOPHASE_PREPARE);
     /* The share only reads, so these reads don't wait. */
@@ -202,7 +202,7 @@ static void nothing_near_a_reservation_is_cached(void **state)
     assert_false(may_cache(s->west, 0, 3, CACHE, "/ls/g/w"));
     assert_true(may_cache(s->west, 0, 4, CACHE, "/ls/g/w/other"));
     carry(s, TWOPHASE_VOTE);
-    assert_int_equal(outcome_of(s->east, request.tag), SERVICE_DONE);
+    assert_int_equal(outcome_of(s->east, request.caller.tag), SERVICE_DONE);
     /* A participant that writes nothing gets ABORT, even if the transaction commits. */
     carry(s, TWOPHASE_ABORT);
     assert_int_equal(lease_twophase_counts(state_of(s->east)).decisions, 0);
@@ -226,11 +226,11 @@ static void a_commit_does_not_wait_for_the_caches_of_an_old_master(void **state)
 
 static uint64_t write_west(struct scene *s)
 {
-    struct service_request request = about(OP_NODE_PUT, WEST_FILE);
-    request.client = 2;
+    struct wire_request request = about(OP_NODE_PUT, WEST_FILE);
+    request.caller.client = 2;
     request.content = word("plain");
     execute(s->west, &request);
-    return request.tag;
+    return request.caller.tag;
 }
 
 /* Ends the undecided transaction, then runs another one to its end, and returns that one's tag. */
@@ -269,8 +269,8 @@ static void the_refusals_of_each_request_are_counted(void **state)
     prepare_both(s, 0);
     for (uint32_t refusals = 1; refusals < RANKED_REFUSALS; refusals++) {
         for (uint32_t i = 0; i < REQUESTS; i++) {
-            struct service_request request = about(OP_NODE_PUT, EAST_FILE);
-            request.client = 1000 + i;
+            struct wire_request request = about(OP_NODE_PUT, EAST_FILE);
+            request.caller.client = 1000 + i;
             assert_int_equal(execute(s->east, &request)->reply.retry_ms, 1U << refusals);
         }
     }
@@ -300,12 +300,12 @@ static void crossing_txns_are_refused_at_once(void **state)
 {
     (void)state;
     struct scene *s = scene_start(1);
-    struct service_request request = about(OP_NODE_TXN, "");
+    struct wire_request request = about(OP_NODE_TXN, "");
     submit_both(s->west, request, WEST_FILE, EAST_FILE, "never");
     settle(s->west);
     carry_all(s);
 
-    request.tag = next_tag();
+    request.caller.tag = next_tag();
     submit_both(s->west, request, WEST_FILE, EAST_FILE, "west");
     settle(s->west);
     const uint64_t tag = write_both(s, 0, "east");
@@ -314,7 +314,7 @@ static void crossing_txns_are_refused_at_once(void **state)
     hand_over(s, first);
     carry_all(s);
     assert_paused(s->east, tag, LEASE_PAUSE_RESERVED);
-    assert_paused(s->west, request.tag, LEASE_PAUSE_RESERVED);
+    assert_paused(s->west, request.caller.tag, LEASE_PAUSE_RESERVED);
     assert_ended(s, "old");
     scene_free(s);
 }

@@ -81,11 +81,11 @@ static struct bytes name_of(const char *name)
     return bytes_of(name, strlen(name));
 }
 
-static struct service_request operation(enum operation op, const char *name,
+static struct wire_request operation(enum operation op, const char *name,
                                         const char *content)
 {
-    return (struct service_request){
-        .op = op,
+    return (struct wire_request){
+        .method = op,
         .name = name_of(name),
         .kind = content == NULL ? LEASE_DIRECTORY : LEASE_FILE,
         .content = content == NULL ? bytes_of(NULL, 0) : name_of(content),
@@ -94,7 +94,7 @@ static struct service_request operation(enum operation op, const char *name,
     };
 }
 
-static struct service_request write_of(const char *name, const char *content)
+static struct wire_request write_of(const char *name, const char *content)
 {
     return operation(OP_NODE_PUT, name, content);
 }
@@ -105,26 +105,26 @@ static struct lease_condition exists(const char *name)
 }
 
 #define OPERATIONS(...)                                                                        \
-    (const struct service_request[]){__VA_ARGS__},                                             \
-        (uint32_t)(sizeof((const struct service_request[]){__VA_ARGS__}) /                     \
-                   sizeof(struct service_request))
+    (const struct wire_request[]){__VA_ARGS__},                                             \
+        (uint32_t)(sizeof((const struct wire_request[]){__VA_ARGS__}) /                     \
+                   sizeof(struct wire_request))
 
 /* Sends a transaction with at most one condition.  `session` may be 0. */
 static void send(struct cell *cell, uint32_t m, uint64_t tag, uint64_t session,
-                 const struct lease_condition *condition, const struct service_request *then,
+                 const struct lease_condition *condition, const struct wire_request *then,
                  uint32_t then_count)
 {
-    const struct service_txn txn = {.conditions = condition,
+    const struct wire_txn txn = {.conditions = condition,
                                     .conditions_count = condition != NULL,
                                     .then = then,
                                     .then_count = then_count};
-    struct service_request request = request_of(OP_NODE_TXN, tag, session);
-    request.txn = &txn;
+    struct wire_request request = request_of(OP_NODE_TXN, tag, session);
+    request.txn = txn;
     submit(cell, m, &request);
 }
 
 static void execute(struct cell *cell, uint32_t m, uint64_t tag,
-                    const struct service_request *then, uint32_t then_count)
+                    const struct wire_request *then, uint32_t then_count)
 {
     send(cell, m, tag, 0, NULL, then, then_count);
     settle(cell);
@@ -149,7 +149,7 @@ static void names_are_those_of_the_cell(void **state)
     (void)state;
     struct cell *cell = start(3);
     const uint32_t m = await_master(cell);
-    struct service_request job = operation(OP_NODE_CREATE, "/ls/local/q/", "job");
+    struct wire_request job = operation(OP_NODE_CREATE, "/ls/local/q/", "job");
     job.sequential = true;
     execute(cell, m, 1,
             OPERATIONS(operation(OP_NODE_CREATE, "/ls/test/q", NULL), job,
@@ -179,15 +179,15 @@ static void bad_names_are_named(void **state)
     (void)state;
     struct cell *cell = start(1);
     const uint32_t m = await_master(cell);
-    struct service_request guarded = write_of("/ls/test/f", "");
+    struct wire_request guarded = write_of("/ls/test/f", "");
     guarded.guard = (struct lease_guard){.path = name_of("/ls/other/lock")};
-    struct service_request no_number = operation(OP_NODE_CREATE, "/ls/test/q/", "");
+    struct wire_request no_number = operation(OP_NODE_CREATE, "/ls/test/q/", "");
     const struct lease_condition held = {.test = LEASE_IF_HELD,
                                          .guard = {.path = name_of("/ls/test/a//b")}};
     const struct lease_condition elsewhere = exists("/ls/other/f");
     const struct {
         const struct lease_condition *condition;
-        struct service_request operation;
+        struct wire_request operation;
         const char *refused;
     } cases[] = {
         {NULL, write_of("f", ""), "f"},
@@ -218,13 +218,13 @@ static void large_ones_are_refused(void **state)
     struct lease_condition condition = exists("/ls/test/f");
     condition.test = LEASE_IF_CONTENT;
     condition.content = bytes_of(large, sizeof large); /* More than an entry has. */
-    const struct service_txn only_conditions = {.conditions = &condition,
+    const struct wire_txn only_conditions = {.conditions = &condition,
                                                 .conditions_count = 1};
-    struct service_request request = request_of(OP_NODE_TXN, 1, 0);
-    request.txn = &only_conditions;
+    struct wire_request request = request_of(OP_NODE_TXN, 1, 0);
+    request.txn = only_conditions;
     submit(cell, m, &request);
     send(cell, m, 2, 0, &condition, OPERATIONS(write_of("/ls/test/f", "")));
-    struct service_request write = write_of("/ls/test/f", "");
+    struct wire_request write = write_of("/ls/test/f", "");
     write.content = bytes_of(large, sizeof large);
     send(cell, m, 3, 0, NULL, &write, 1);
     write.content.size = LEASE_CONTENT_MAX + 1;
@@ -232,7 +232,7 @@ static void large_ones_are_refused(void **state)
     write = write_of("/ls/test/f", "");
     write.ttl_ms = LEASE_TTL_MS_MIN - 1;
     send(cell, m, 5, 0, NULL, &write, 1);
-    struct service_request many[LEASE_TXN_MAX + 1];
+    struct wire_request many[LEASE_TXN_MAX + 1];
     for (size_t i = 0; i <= LEASE_TXN_MAX; i++) {
         many[i] = operation(OP_NODE_GET, "/ls/test", "");
     }
@@ -295,19 +295,19 @@ static void a_retry_has_the_same_results(void **state)
     cell->replica[m].cut = true;
     pass(cell, 600);
     m = await_master(cell);
-    const struct service_request *then;
+    const struct wire_request *then;
     uint32_t count;
-    struct service_request again[] = {operation(OP_NODE_GET, "/ls/test/f", ""),
+    struct wire_request again[] = {operation(OP_NODE_GET, "/ls/test/f", ""),
                                       write_of("/ls/test/f", "new"),
                                       operation(OP_NODE_GET, "/ls/test/f", "")};
     then = again;
     count = 3;
     /* The last two are others under the old number, from a client that is wrong. */
     for (uint64_t tag = 4; tag <= 6; tag++) {
-        const struct service_txn txn = {.then = then, .then_count = count};
-        struct service_request request = request_of(OP_NODE_TXN, tag, W1);
+        const struct wire_txn txn = {.then = then, .then_count = count};
+        struct wire_request request = request_of(OP_NODE_TXN, tag, W1);
         request.request = 3;
-        request.txn = &txn;
+        request.txn = txn;
         submit(cell, m, &request);
         settle(cell);
         assert_int_equal(outcome_of(cell, tag), SERVICE_DONE);
@@ -333,12 +333,12 @@ static void assert_spread(struct cell *cell, uint32_t m, uint64_t first_tag, uin
     cell->replica[m].stalled = true;
     put(cell, m, first_tag, "/ls/test/g", ""); /* The others are queued behind it. */
     const uint64_t slot = lease_position(service_state(cell->replica[m].s)).slot;
-    const struct service_request read = operation(OP_NODE_GET, "/ls/test/f", "");
-    const struct service_txn txn = {.then = &read, .then_count = 1};
+    const struct wire_request read = operation(OP_NODE_GET, "/ls/test/f", "");
+    const struct wire_txn txn = {.then = &read, .then_count = 1};
     for (uint64_t tag = first_tag + 1; tag <= first_tag + READERS; tag++) {
-        struct service_request request = request_of(OP_NODE_TXN, tag, session);
+        struct wire_request request = request_of(OP_NODE_TXN, tag, session);
         request.request = 5;
-        request.txn = &txn;
+        request.txn = txn;
         submit(cell, m, &request);
     }
     settle(cell);
@@ -380,11 +380,11 @@ static void low_memory_forbids_stored_results(void **state)
     settle(cell);
     service_set_shortages(cell->replica[m].s, PAXOS_MEMORY_LOW);
     settle(cell);
-    const struct service_request read = operation(OP_NODE_GET, "/ls/test/f", "");
-    const struct service_txn txn = {.then = &read, .then_count = 1};
+    const struct wire_request read = operation(OP_NODE_GET, "/ls/test/f", "");
+    const struct wire_txn txn = {.then = &read, .then_count = 1};
     for (uint64_t tag = 3; tag <= 4; tag++) {
-        struct service_request request = request_of(OP_NODE_TXN, tag, tag == 3 ? W1 : 0);
-        request.txn = &txn;
+        struct wire_request request = request_of(OP_NODE_TXN, tag, tag == 3 ? W1 : 0);
+        request.txn = txn;
         submit(cell, m, &request);
         settle(cell);
         assert_int_equal(outcome_of(cell, tag), tag == 3 ? SERVICE_LOW_MEMORY : SERVICE_DONE);
@@ -400,8 +400,8 @@ static void a_quota_is_named(void **state)
     execute(cell, m, 1,
             OPERATIONS(operation(OP_NODE_CREATE, "/ls/test/d", NULL),
                        write_of("/ls/test/d/f", "")));
-    struct service_request request = request_of(OP_CELL_CONFIGURE, 2, 0);
-    request.principal = name_of(LEASE_ROOT);
+    struct wire_request request = request_of(OP_CELL_CONFIGURE, 2, 0);
+    request.caller.principal = name_of(LEASE_ROOT);
     request.sets_quota = true;
     request.name = name_of("/ls/test/d");
     request.quota_nodes = 1;
@@ -440,26 +440,26 @@ static void older_members_forbid_them(void **state)
     replica_start(cell, 1);
     const uint32_t m = await_master(cell);
     pass(cell, 500);
-    const struct service_request plain = write_of("/ls/test/f", "1");
-    struct service_request newer[7];
+    const struct wire_request plain = write_of("/ls/test/f", "1");
+    struct wire_request newer[7];
     for (size_t i = 0; i < 7; i++) {
         newer[i] = request_of(OP_NODE_PUT, 10 + i, 0);
         newer[i].name = name_of("/ls/test/f");
     }
-    const struct service_txn txn = {.then = &plain, .then_count = 1};
-    newer[0].op = OP_NODE_TXN;
-    newer[0].txn = &txn;
+    const struct wire_txn txn = {.then = &plain, .then_count = 1};
+    newer[0].method = OP_NODE_TXN;
+    newer[0].txn = txn;
     newer[1].guard = (struct lease_guard){.path = name_of("/ls/test/f")};
     newer[2].ttl_ms = LEASE_TTL_MS_MIN;
-    newer[3].op = OP_NODE_CREATE;
+    newer[3].method = OP_NODE_CREATE;
     newer[3].sequential = true;
     newer[4].kind = LEASE_DIRECTORY;
-    newer[5].op = OP_NODE_CREATE;
+    newer[5].method = OP_NODE_CREATE;
     newer[5].kind = LEASE_DIRECTORY;
     newer[5].content = name_of("x");
-    newer[6].op = OP_CELL_CONFIGURE;
+    newer[6].method = OP_CELL_CONFIGURE;
     newer[6].sets_quota = true;
-    newer[6].principal = name_of(LEASE_ROOT);
+    newer[6].caller.principal = name_of(LEASE_ROOT);
     for (size_t i = 0; i < 7; i++) {
         submit(cell, m, &newer[i]);
         settle(cell);
@@ -475,7 +475,7 @@ static void older_members_forbid_them(void **state)
 
     replica_start(cell, 2);
     pass(cell, 1000);
-    newer[0].tag = 20;
+    newer[0].caller.tag = 20;
     submit(cell, m, &newer[0]);
     settle(cell);
     assert_int_equal(outcome_of(cell, 20), SERVICE_DONE);
@@ -492,12 +492,12 @@ static void caches_forget_what_changes(void **state)
     static const char *const names[] = {"/ls/test",       "/ls/test/f", "/ls/test/g",
                                         "/ls/test/none",  "/ls/test/d", "/ls/test/d/f",
                                         "/ls/test/d/none"};
-    struct service_request job = operation(OP_NODE_CREATE, "/ls/test/d/", "job");
+    struct wire_request job = operation(OP_NODE_CREATE, "/ls/test/d/", "job");
     job.sequential = true;
     const struct lease_condition condition = exists("/ls/test/f");
     const struct {
         const char *what;
-        struct service_request then[2], otherwise[1];
+        struct wire_request then[2], otherwise[1];
         const char *forgotten;
     } cases[] = {
         {"read",
@@ -532,14 +532,14 @@ static void caches_forget_what_changes(void **state)
         for (size_t j = 0; j < sizeof names / sizeof *names; j++) {
             assert_true(may_cache(cell, m, 10 + j, R1, names[j]));
         }
-        const struct service_txn txn = {.conditions = &condition,
+        const struct wire_txn txn = {.conditions = &condition,
                                         .conditions_count = 1,
                                         .then = cases[i].then,
                                         .then_count = 2,
                                         .otherwise = cases[i].otherwise,
                                         .otherwise_count = 1};
-        struct service_request request = request_of(OP_NODE_TXN, 30, 0);
-        request.txn = &txn;
+        struct wire_request request = request_of(OP_NODE_TXN, 30, 0);
+        request.txn = txn;
         submit(cell, m, &request);
         settle(cell);
         const struct invalidation *sent = invalidation_of(&received, R1, 0);
@@ -585,16 +585,16 @@ static void rights_of_guards_may_change(void **state)
     acquire(cell, m, 6, W1, "/ls/test/lock");
     settle(cell);
     const uint64_t token = reply_to(cell, 6)->token;
-    struct service_request protect = request_of(OP_NODE_SET_ACL, 7, 0);
+    struct wire_request protect = request_of(OP_NODE_SET_ACL, 7, 0);
     protect.name = name_of("/ls/test/lock");
     protect.acl[LEASE_READ] = name_of("p");
     submit(cell, m, &protect);
     settle(cell);
     open_cache(cell, m, 8, R1);
 
-    struct service_request writes[2] = {write_of("/ls/test/f", "1"),
+    struct wire_request writes[2] = {write_of("/ls/test/f", "1"),
                                         write_of("/ls/test/f", "2")};
-    const struct service_txn txn = {.then = &writes[1], .then_count = 1};
+    const struct wire_txn txn = {.then = &writes[1], .then_count = 1};
     for (int i = 0; i < 2; i++) {
         writes[i].guard = (struct lease_guard){
             .path = name_of("/ls/test/lock"), .token = token, .mode = LEASE_EXCLUSIVE};
@@ -602,18 +602,18 @@ static void rights_of_guards_may_change(void **state)
     for (uint64_t tag = 20; tag < 40; tag += 10) {
         assert_true(may_cache(cell, m, tag, R1, "/ls/test/f"));
         cell->replica[m].stalled = true;
-        struct service_request request = protect;
-        request.tag = tag + 1;
+        struct wire_request request = protect;
+        request.caller.tag = tag + 1;
         request.acl[LEASE_READ] = name_of("");
         submit(cell, m, &request); /* It is under way. */
         settle(cell);
         const uint32_t from = received.count;
         request = request_of(tag == 20 ? OP_NODE_PUT : OP_NODE_TXN, tag + 2, 0);
-        request.principal = name_of("other");
+        request.caller.principal = name_of("other");
         request.name = tag == 20 ? writes[0].name : bytes_of(NULL, 0);
         request.content = writes[0].content;
         request.guard = tag == 20 ? writes[0].guard : (struct lease_guard){.token = 0};
-        request.txn = &txn;
+        request.txn = txn;
         submit(cell, m, &request);
         settle(cell);
         assert_invalidated(&received, R1, from, "/f");
@@ -622,7 +622,7 @@ static void rights_of_guards_may_change(void **state)
         assert_true(is_open(cell, tag + 2));
         acknowledge_all(cell, m, tag + 3, R1);
         assert_int_equal(outcome_of(cell, tag + 2), SERVICE_DONE);
-        protect.tag = tag + 4;
+        protect.caller.tag = tag + 4;
         submit(cell, m, &protect);
         settle(cell);
     }
@@ -653,7 +653,7 @@ static void credentials_are_revoked(void **state)
     assert_true(revoked[0] == UINT64_C(0x1f00c4e2a9b8d7c6) && revoked[1] == revoked[0]);
 
     /* One that expires while its file is locked is deleted with the lock. */
-    struct service_request expires = write_of(CREDENTIAL, "web");
+    struct wire_request expires = write_of(CREDENTIAL, "web");
     expires.ttl_ms = LEASE_TTL_MS_MIN;
     execute(cell, m, 5, &expires, 1);
     assert_int_equal(revoked_count, 3);
@@ -662,7 +662,7 @@ static void credentials_are_revoked(void **state)
     uint64_t tag = 100;
     keep_session_alive(cell, m, &tag, W1, 3 * LEASE_TTL_MS_MIN);
     const uint32_t before = revoked_count;
-    const struct service_request close = request_of(OP_SESSION_CLOSE, 8, W1);
+    const struct wire_request close = request_of(OP_SESSION_CLOSE, 8, W1);
     submit(cell, m, &close);
     settle(cell);
     struct lease_stat stat;

@@ -84,9 +84,9 @@ static void one_revision(void **state)
     for (uint32_t i = 0; i < LOCKS; i++) {
         char name[32];
         snprintf(name, sizeof name, "/ls/test/lock%u", i);
-        struct service_request request = acquire_of(2 + i, 11, name);
+        struct wire_request request = acquire_of(2 + i, 11, name);
         request.ack_floor = i + 1;
-        request.client = 9;
+        request.caller.client = 9;
         submit(cell, m, &request);
         if (i % 100 == 99) {
             settle(cell);
@@ -97,8 +97,8 @@ static void one_revision(void **state)
     const struct wire_watch live =
         watch_of(1, "/ls/test", WIRE_SCOPE_SUBTREE, WIRE_WATCH_LOCK);
     set_one(w, m, 1, 5000, &live);
-    struct service_request request = request_of(OP_SESSION_CLOSE, 5001, 11);
-    request.client = 9;
+    struct wire_request request = request_of(OP_SESSION_CLOSE, 5001, 11);
+    request.caller.client = 9;
     submit(cell, m, &request);
     settle(cell);
     assert_int_equal(w->count, LOCKS);

@@ -23,7 +23,7 @@ static void resume(struct watching *w, uint32_t index, uint64_t tag, struct watc
 /* Creates three nodes in one revision. */
 static void put_with_parents(struct watching *w, uint32_t index, uint64_t tag)
 {
-    struct service_request request = request_of(OP_NODE_PUT, tag, 0);
+    struct wire_request request = request_of(OP_NODE_PUT, tag, 0);
     request.name = bytes_of(W("a/b/c"), strlen(W("a/b/c")));
     request.parents = true;
     submit(w->cell, index, &request);

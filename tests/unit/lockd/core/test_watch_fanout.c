@@ -283,8 +283,8 @@ static void add(struct fanout *f, uint64_t client, uint32_t count, struct wire_w
     c->watches = realloc(c->watches, (c->count + count) * sizeof *c->watches);
     assert_non_null(c->watches);
     while (count > 0) {
-        struct service_request adding = request_of(OP_WATCH_ADD, ++f->tag, 0);
-        adding.client = client;
+        struct wire_request adding = request_of(OP_WATCH_ADD, ++f->tag, 0);
+        adding.caller.client = client;
         adding.watches = page;
         for (; count > 0 && adding.watches_count < WIRE_WATCHES_MAX; count--) {
             like.watch = c->count++;
@@ -314,7 +314,7 @@ static void add_file(struct fanout *f, uint64_t client, uint32_t count, int file
 /* Submits one transaction that writes the files from 0 on. */
 static uint64_t write_together(struct fanout *f, uint64_t client, uint32_t files, size_t size)
 {
-    static struct service_request writes[LEASE_TXN_MAX];
+    static struct wire_request writes[LEASE_TXN_MAX];
     static char names[LEASE_TXN_MAX][32];
     static const uint8_t content[LEASE_EVENT_CONTENT_MAX];
     for (uint32_t i = 0; i < files; i++) {
@@ -323,9 +323,9 @@ static uint64_t write_together(struct fanout *f, uint64_t client, uint32_t files
         writes[i].name = bytes_of(names[i], strlen(names[i]));
         writes[i].content = bytes_of(content, size);
     }
-    struct service_request txn = request_of(OP_NODE_TXN, ++f->tag, 0);
-    txn.client = client;
-    txn.txn = &(struct service_txn){.then = writes, .then_count = files};
+    struct wire_request txn = request_of(OP_NODE_TXN, ++f->tag, 0);
+    txn.caller.client = client;
+    txn.txn = (struct wire_txn){.then = writes, .then_count = files};
     submit(f->cell, 0, &txn);
     return f->tag;
 }
@@ -424,10 +424,10 @@ static void a_large_session_ends(void **state)
     for (uint32_t i = 0; i < 2 * FILES; i++) {
         char name[32];
         snprintf(name, sizeof name, W("d/%u"), i / 2);
-        struct service_request opening = acquire_of(++f->tag, SESSION, name);
-        opening.op = i % 2 == 0 ? OP_NODE_OPEN : OP_LOCK_ACQUIRE;
+        struct wire_request opening = acquire_of(++f->tag, SESSION, name);
+        opening.method = i % 2 == 0 ? OP_NODE_OPEN : OP_LOCK_ACQUIRE;
         opening.ephemeral = i % 2 == 0;
-        opening.client = WRITER;
+        opening.caller.client = WRITER;
         opening.ack_floor = f->tag - 1;
         submit(f->cell, 0, &opening);
         if (i % 200 == 199) {
@@ -439,8 +439,8 @@ static void a_large_session_ends(void **state)
         add(f, client, 3, watch_of_files(WIRE_SCOPE_CHILDREN));
     }
     add_file(f, OTHER, 1, 9999, LEASE_ANY);
-    struct service_request closing = request_of(OP_SESSION_CLOSE, ++f->tag, SESSION);
-    closing.client = WRITER;
+    struct wire_request closing = request_of(OP_SESSION_CLOSE, ++f->tag, SESSION);
+    closing.caller.client = WRITER;
     submit(f->cell, 0, &closing);
     (void)await(f, f->tag);
     assert_other_is_served(f, /* delay= */ 0);
@@ -478,8 +478,8 @@ static void guard_files(struct fanout *f, uint32_t files, const char *last)
         snprintf(list, sizeof list, W("acl/%u"), i);
         snprintf(name, sizeof name, W("d/%u"), i);
         execute(f, OP_NODE_PUT, list, lines);
-        struct service_request guarding = request_of(OP_NODE_SET_ACL, ++f->tag, 0);
-        guarding.client = WRITER;
+        struct wire_request guarding = request_of(OP_NODE_SET_ACL, ++f->tag, 0);
+        guarding.caller.client = WRITER;
         guarding.name = bytes_of(name, strlen(name));
         guarding.acl[LEASE_READ] = bytes_of(list + strlen(W("acl/")), i < 10 ? 1 : 2);
         submit(f->cell, 0, &guarding);
@@ -522,7 +522,7 @@ static void long_access_lists_refuse_no_page(void **state)
         snprintf(names[i], sizeof names[i], W("d/%u"), i);
         watches[i] = watch_of(i, names[i], WIRE_SCOPE_NODE, WIRE_WATCHED_ALL);
     }
-    struct service_request adding = request_of(OP_WATCH_ADD, ++f->tag, 0);
+    struct wire_request adding = request_of(OP_WATCH_ADD, ++f->tag, 0);
     adding.watches = watches;
     adding.watches_count = FILES;
     submit(f->cell, 0, &adding);
@@ -580,8 +580,8 @@ static void resuming_clients_share_the_search(void **state)
         f->clients[client].watches[0] =
             (struct expected_watch){.set = true, .file = (int)client};
         f->clients[client].count = 1;
-        struct service_request adding = request_of(OP_WATCH_ADD, ++f->tag, 0);
-        adding.client = client;
+        struct wire_request adding = request_of(OP_WATCH_ADD, ++f->tag, 0);
+        adding.caller.client = client;
         adding.watches = &watch;
         adding.watches_count = 1;
         submit(f->cell, 0, &adding);
@@ -632,18 +632,18 @@ static void a_reply_that_waits_through_a_pause_has_no_age(void **state)
         struct fanout *f = fanout_start();
         add(f, 1, 5000, watch_of_files(WIRE_SCOPE_CHILDREN));
         (void)await(f, write_together(f, WRITER, 8, 0));
-        struct service_request get = request_of(OP_NODE_GET, ++f->tag, 0);
-        get.client = 1;
+        struct wire_request get = request_of(OP_NODE_GET, ++f->tag, 0);
+        get.caller.client = 1;
         get.name = bytes_of(W("d/0"), strlen(W("d/0")));
         get.level = WIRE_STALE;
         submit(f->cell, 0, &get);
         step(f);
-        assert_null(answer_to(f->cell, get.tag));
+        assert_null(answer_to(f->cell, get.caller.tag));
         if (pauses == 1) {
             service_paused(f->s, f->cell->now_ms);
         }
-        (void)await(f, get.tag);
-        assert_int_equal(answer_to(f->cell, get.tag)->reply.has_age, pauses == 0);
+        (void)await(f, get.caller.tag);
+        assert_int_equal(answer_to(f->cell, get.caller.tag)->reply.has_age, pauses == 0);
         fanout_free(f);
     }
 }
@@ -765,8 +765,8 @@ static void remove_some(struct fanout *f, struct rng *rng, uint64_t client)
 {
     struct expected_client *c = &f->clients[client];
     uint64_t ids[WIRE_WATCHES_MAX];
-    struct service_request removing = request_of(OP_WATCH_REMOVE, ++f->tag, 0);
-    removing.client = client;
+    struct wire_request removing = request_of(OP_WATCH_REMOVE, ++f->tag, 0);
+    removing.caller.client = client;
     removing.removed_watches = ids;
     for (uint64_t id = rng_below(rng, c->count + 1);
          id < c->count && removing.unwatch_count < WIRE_WATCHES_MAX; id++) {

@@ -420,7 +420,7 @@ static void run(uint64_t seed, struct model *model)
     cell->look = look_and_compare;
     cell->look_context = model;
     for (uint64_t i = 0; i < 3; i++) {
-        struct service_request request = request_of(OP_SESSION_OPEN, ++model->tag, 11 + i);
+        struct wire_request request = request_of(OP_SESSION_OPEN, ++model->tag, 11 + i);
         request.lease_ms = 60000;
         submit(cell, m, &request);
     }

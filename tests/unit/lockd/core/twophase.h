@@ -140,14 +140,14 @@ static inline void run_both(struct scene *scene, uint64_t ms)
 
 /* Submits a transaction that writes `content` to both names, at the cell of the first name,
  * without giving that cell a turn.  `request` supplies the tag and the session. */
-static inline void submit_both(struct cell *cell, struct service_request request,
+static inline void submit_both(struct cell *cell, struct wire_request request,
                                const char *first, const char *second, const char *content)
 {
-    struct service_request puts[2] = {about(OP_NODE_PUT, first), about(OP_NODE_PUT, second)};
+    struct wire_request puts[2] = {about(OP_NODE_PUT, first), about(OP_NODE_PUT, second)};
     puts[0].content = word(content);
     puts[1].content = word(content);
-    const struct service_txn txn = {.then = puts, .then_count = 2};
-    request.txn = &txn;
+    const struct wire_txn txn = {.then = puts, .then_count = 2};
+    request.txn = txn;
     submit(cell, await_master(cell), &request);
 }
 
@@ -155,11 +155,11 @@ static inline void submit_both(struct cell *cell, struct service_request request
  * session.  Returns its tag. */
 static inline uint64_t write_both(struct scene *scene, uint64_t session, const char *content)
 {
-    struct service_request request = request_of(OP_NODE_TXN, next_tag(), session);
+    struct wire_request request = request_of(OP_NODE_TXN, next_tag(), session);
     request.request = session == 0 ? 0 : 5;
     submit_both(scene->east, request, EAST_FILE, WEST_FILE, content);
     settle_delayed(scene->east);
-    return request.tag;
+    return request.caller.tag;
 }
 
 /* Runs a transaction until both cells have reserved their files, and the VOTE is in transit. */

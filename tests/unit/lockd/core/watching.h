@@ -159,8 +159,8 @@ static inline void submit_watches(struct watching *w, uint32_t index, uint64_t c
                                   uint64_t tag, const struct wire_watch *watches,
                                   uint32_t count)
 {
-    struct service_request request = request_of(OP_WATCH_ADD, tag, 0);
-    request.client = client;
+    struct wire_request request = request_of(OP_WATCH_ADD, tag, 0);
+    request.caller.client = client;
     request.watches = watches;
     request.watches_count = count;
     submit(w->cell, index, &request);
@@ -177,8 +177,8 @@ static inline void set_one(struct watching *w, uint32_t index, uint64_t client, 
 static inline void remove_watch(struct watching *w, uint32_t index, uint64_t client,
                                 uint64_t tag, uint64_t watch)
 {
-    struct service_request request = request_of(OP_WATCH_REMOVE, tag, 0);
-    request.client = client;
+    struct wire_request request = request_of(OP_WATCH_REMOVE, tag, 0);
+    request.caller.client = client;
     request.removed_watches = &watch;
     request.unwatch_count = 1;
     submit(w->cell, index, &request);

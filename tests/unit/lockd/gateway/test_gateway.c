@@ -47,126 +47,7 @@ static void refute(struct gateway *g, const struct service_reply *reply, const c
     free(line);
 }
 
-static void requests(void **state)
-{
-    static const struct {
-        enum operation method;
-        enum operation op;
-    } cases[] = {
-        {OP_NODE_GET, OP_NODE_GET},
-        {OP_NODE_PUT, OP_NODE_PUT},
-        {OP_NODE_CREATE, OP_NODE_CREATE},
-        {OP_NODE_LIST, OP_NODE_LIST},
-        {OP_NODE_STAT, OP_NODE_STAT},
-        {OP_NODE_DELETE, OP_NODE_DELETE},
-        {OP_CELL_STATUS, OP_CELL_STATUS},
-        {OP_CELL_OVERVIEW, OP_CELL_OVERVIEW},
-        {OP_SESSION_OPEN, OP_SESSION_OPEN},
-        {OP_SESSION_KEEPALIVE, OP_SESSION_KEEPALIVE},
-        {OP_SESSION_CLOSE, OP_SESSION_CLOSE},
-        {OP_LOCK_ACQUIRE, OP_LOCK_ACQUIRE},
-        {OP_LOCK_RELEASE, OP_LOCK_RELEASE},
-        {OP_LOCK_CANCEL, OP_LOCK_CANCEL},
-        {OP_LOCK_LIST, OP_LOCK_LIST},
-        {OP_LOCK_CHECK, OP_LOCK_CHECK},
-        {OP_NODE_OPEN, OP_NODE_OPEN},
-        {OP_NODE_CLOSE, OP_NODE_CLOSE},
-        {OP_WATCH_ADD, OP_WATCH_ADD},
-        {OP_WATCH_REMOVE, OP_WATCH_REMOVE},
-        {OP_NODE_GET_ACL, OP_NODE_GET_ACL},
-        {OP_NODE_SET_ACL, OP_NODE_SET_ACL},
-        {OP_CACHE_BEGIN, OP_CACHE_BEGIN},
-        {OP_CACHE_ACK, OP_CACHE_ACK},
-        {OP_MEMBER_ADD, OP_MEMBER_ADD},
-        {OP_MEMBER_REMOVE, OP_MEMBER_REMOVE},
-        {OP_CELL_TRANSFER, OP_CELL_TRANSFER},
-        {OP_CELL_BACKUP, OP_CELL_BACKUP},
-        {OP_CELL_CONFIGURE, OP_CELL_CONFIGURE},
-        {OP_CLIENT_IDENTIFY, OP_CLIENT_IDENTIFY},
-    };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        const struct wire_request in = {.method = cases[i].method,
-                                        .name = {.chars = "/ls/a/f", .size = 7},
-                                        .has_content = true,
-                                        .content = {.chars = "c", .size = 1},
-                                        .kind = LEASE_DIRECTORY,
-                                        .if_generation = LEASE_ANY,
-                                        .if_instance = 4,
-                                        .after = {.chars = "e", .size = 1},
-                                        .limit = 9};
-        struct service_request out;
-        gateway_request(*state, &in, /* client= */ 5, /* tag= */ 6, "local", &out);
-        assert_int_equal(out.op, cases[i].op);
-        assert_int_equal(out.client, 5);
-        assert_int_equal(out.tag, 6);
-        assert_true(bytes_equal(out.principal, bytes_of("local", 5)));
-        assert_true(bytes_equal(out.name, bytes_of("/ls/a/f", 7)));
-        assert_true(bytes_equal(out.content, bytes_of("c", 1)));
-        assert_true(bytes_equal(out.after, bytes_of("e", 1)));
-        assert_int_equal(out.kind, LEASE_DIRECTORY);
-        assert_true(out.if_generation == LEASE_ANY);
-        assert_int_equal(out.if_instance, 4);
-        assert_int_equal(out.limit, 9);
-        if (in.method != OP_SESSION_OPEN) {
-            assert_int_equal(out.session, 0);
-            assert_int_equal(out.secret.size, 0);
-        }
-    }
-}
-
 #define SECRET "00112233445566778899aabbccddeeff"
-
-static void requests_of_a_session(void **state)
-{
-    struct wire_request in = {.method = OP_LOCK_ACQUIRE,
-                              .has_session = true,
-                              .session = UINT64_MAX,
-                              .secret = {.chars = SECRET, .size = WIRE_SECRET},
-                              .request = 7,
-                              .ack_floor = 3,
-                              .acks = {{.first = 5, .last = 6}, {.first = 8, .last = 8}},
-                              .acks_count = 2,
-                              .mode = LEASE_SHARED,
-                              .wait_ms = WIRE_WAIT_MS_MAX,
-                              .create = true,
-                              .delay_ms = 60000,
-                              .handle = 11,
-                              .token = 12,
-                              .cancel = 13,
-                              .page_cursor = 14,
-                              .skip = 15};
-    struct service_request out;
-    gateway_request(*state, &in, /* client= */ 5, /* tag= */ 6, "local", &out);
-    assert_true(out.session == UINT64_MAX);
-    assert_true(bytes_equal(out.secret, bytes_of(SECRET, WIRE_SECRET)));
-    assert_int_equal(out.request, 7);
-    assert_int_equal(out.ack_floor, 3);
-    assert_int_equal(out.acks_count, 2);
-    assert_int_equal(out.acks[0].first, 5);
-    assert_int_equal(out.acks[0].last, 6);
-    assert_int_equal(out.acks[1].first, 8);
-    assert_int_equal(out.acks[1].last, 8);
-    assert_int_equal(out.mode, LEASE_SHARED);
-    assert_true(out.wait);
-    assert_int_equal(out.wait_ms, UINT32_MAX);
-    assert_true(out.create);
-    assert_int_equal(out.delay_ms, 60000);
-    assert_int_equal(out.handle, 11);
-    assert_int_equal(out.token, 12);
-    assert_int_equal(out.cancel, 13);
-    assert_int_equal(out.page_cursor, 14);
-    assert_int_equal(out.skip, 15);
-
-    in.mode = LEASE_EXCLUSIVE;
-    in.wait_ms = WIRE_FOR_EVER;
-    gateway_request(*state, &in, 5, 6, "local", &out);
-    assert_int_equal(out.mode, LEASE_EXCLUSIVE);
-    assert_true(out.wait);
-    assert_int_equal(out.wait_ms, 0);
-    in.wait_ms = 0;
-    gateway_request(*state, &in, 5, 6, "local", &out);
-    assert_false(out.wait);
-}
 
 /* The reply to session.open has the same secret as the request, although the gateway doesn't
  * store it.  No two secrets are equal. */
@@ -174,10 +55,11 @@ static void session_secrets(void **state)
 {
     const struct wire_request in = {
         .method = OP_SESSION_OPEN, .lease_ms = 5000, .label = {.chars = "me", .size = 2}};
-    struct service_request out[2];
+    struct wire_request out[2];
     char secret[2][WIRE_SECRET];
     for (size_t i = 0; i < 2; i++) {
-        gateway_request(*state, &in, /* client= */ 5, /* tag= */ 6 + i, "local", &out[i]);
+        gateway_request(*state, &in, wire_caller_of(/* client= */ 5, /* tag= */ 6 + i, "local"),
+                        &out[i]);
         assert_true(out[i].session != 0);
         assert_int_equal(out[i].secret.size, WIRE_SECRET);
         assert_int_equal(out[i].lease_ms, 5000);
@@ -541,8 +423,6 @@ static void status(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(requests),
-        cmocka_unit_test(requests_of_a_session),
         cmocka_unit_test(session_secrets),
         cmocka_unit_test(siphash_matches_the_published_vectors),
         cmocka_unit_test(refusals),

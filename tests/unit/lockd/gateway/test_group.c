@@ -98,23 +98,10 @@ static void replies_and_events(void **state)
     }
 }
 
-static void requests(void **state)
-{
-    const struct wire_request in = {
-        .method = OP_SESSION_BIND, .cell = 1, .partner = 2, .ticket = {3, 4}};
-    struct service_request out;
-    gateway_request(*state, &in, /* client= */ 5, /* tag= */ 6, "local", &out);
-    assert_int_equal(out.cell, 1);
-    assert_int_equal(out.partner, 2);
-    assert_int_equal(out.ticket.number, 3);
-    assert_int_equal(out.ticket.secret, 4);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(replies_and_events, make_gateway, free_gateway),
-        cmocka_unit_test_setup_teardown(requests, make_gateway, free_gateway),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -24,24 +24,6 @@ static void expect(struct gateway *g, const struct service_reply *reply, const c
     wire_buffer_free(&out);
 }
 
-static void requests(void **state)
-{
-    const struct wire_request in = {.method = OP_CELL_BACKUP,
-                                    .replica = WIRE_REPLICA_MAX,
-                                    .address = {.chars = "h4:7500", .size = 7},
-                                    .slot = 9,
-                                    .at = {.size = 2, .bytes = {1, 0xff}}};
-    struct service_request out;
-    gateway_request(*state, &in, /* client= */ 5, /* tag= */ 6, "root", &out);
-    assert_int_equal(out.op, OP_CELL_BACKUP);
-    assert_int_equal(out.replica, 65535);
-    assert_true(bytes_equal(out.address, bytes_of("h4:7500", 7)));
-    assert_int_equal(out.part_slot, 9);
-    assert_int_equal(out.part_at.size, 2);
-    assert_memory_equal(out.part_at.bytes, in.at.bytes, sizeof in.at.bytes);
-    assert_true(bytes_equal(out.principal, bytes_of("root", 4)));
-}
-
 static void results(void **state)
 {
     struct service_reply reply = {.op = OP_MEMBER_ADD, .members_number = 4};
@@ -142,7 +124,7 @@ static void status(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(requests), cmocka_unit_test(results), cmocka_unit_test(pieces),
+        cmocka_unit_test(results), cmocka_unit_test(pieces),
         cmocka_unit_test(refusals), cmocka_unit_test(status),
     };
     return cmocka_run_group_tests(tests, make_gateway, free_gateway);

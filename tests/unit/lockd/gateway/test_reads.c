@@ -59,16 +59,6 @@ static void refute(struct gateway *g, const struct service_reply *reply, const c
 
 /* --------------------------------------------------------------- principals */
 
-static void a_request_has_its_principal(void **state)
-{
-    const struct wire_request in = {.method = OP_NODE_GET};
-    struct service_request out;
-    gateway_request(*state, &in, /* client= */ 5, /* tag= */ 6, "users", &out);
-    assert_true(bytes_equal(out.principal, bytes_of("users", 5)));
-    gateway_request(*state, &in, 5, 6, LEASE_ROOT, &out);
-    assert_true(bytes_equal(out.principal, bytes_of("root", 4)));
-}
-
 static void a_redirect_names_the_port_of_the_principal(void **state)
 {
     struct service_reply reply = {
@@ -133,32 +123,6 @@ static void status(void **state)
 
 /* ------------------------------------------------------------------- levels */
 
-static void requests_at_levels(void **state)
-{
-    static const struct {
-        enum wire_level level;
-        enum wire_level expected;
-        uint32_t wait_ms;
-    } cases[] = {{WIRE_LINEARIZABLE, WIRE_LINEARIZABLE, 0},
-                 {WIRE_LEASE, WIRE_LEASE, 0},
-                 {WIRE_SEQUENTIAL, WIRE_SEQUENTIAL, 60000},
-                 {WIRE_STALE, WIRE_STALE, 0}};
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        const struct wire_request in = {.method = OP_NODE_GET,
-                                        .level = cases[i].level,
-                                        .min_revision = WIRE_NUMBER_MAX,
-                                        .read_wait_ms = WIRE_READ_WAIT_MS_MAX,
-                                        .max_age_ms = WIRE_AGE_MS_MAX,
-                                        .wait_ms = WIRE_FOR_EVER};
-        struct service_request out;
-        gateway_request(*state, &in, 5, 6, "users", &out);
-        assert_int_equal(out.level, cases[i].expected);
-        assert_int_equal(out.min_revision, WIRE_NUMBER_MAX);
-        assert_int_equal(out.wait_ms, cases[i].wait_ms);
-        assert_int_equal(out.max_age_ms, UINT32_MAX);
-    }
-}
-
 static void answers_at_levels(void **state)
 {
     struct service_reply reply = {.op = OP_NODE_STAT,
@@ -186,22 +150,6 @@ static void answers_at_levels(void **state)
 }
 
 /* ------------------------------------------------------------------- caches */
-
-static void requests_of_caches(void **state)
-{
-    struct wire_request in = {.method = OP_SESSION_OPEN, .cache = true};
-    struct service_request out;
-    gateway_request(*state, &in, 5, 6, "users", &out);
-    assert_true(out.cache);
-    in.cache = false;
-    gateway_request(*state, &in, 5, 6, "users", &out);
-    assert_false(out.cache);
-    in = (struct wire_request){
-        .method = OP_CACHE_ACK, .has_session = true, .session = 7, .cache_number = 8};
-    gateway_request(*state, &in, 5, 6, "users", &out);
-    assert_int_equal(out.session, 7);
-    assert_int_equal(out.cache_number, 8);
-}
 
 static void answers_to_caches(void **state)
 {
@@ -277,20 +225,6 @@ static void invalidations(void **state)
 
 /* --------------------------------------------------------------------- ACLs */
 
-static void requests_of_acls(void **state)
-{
-    const struct wire_request in = {
-        .method = OP_NODE_SET_ACL, .acl = {BYTES_LITERAL("r"), {.data = NULL}, BYTES_LITERAL("")},
-        .if_generation = 3};
-    struct service_request out;
-    gateway_request(*state, &in, 5, 6, "users", &out);
-    assert_true(bytes_equal(out.acl[LEASE_READ], bytes_of("r", 1)));
-    assert_null(out.acl[LEASE_WRITE].data); /* Unchanged. */
-    assert_non_null(out.acl[LEASE_CHANGE].data);
-    assert_int_equal(out.acl[LEASE_CHANGE].size, 0); /* Anyone. */
-    assert_int_equal(out.if_generation, 3);
-}
-
 static void answers_about_acls(void **state)
 {
     struct service_reply reply = {
@@ -323,17 +257,13 @@ static void lists_with_unreadable_nodes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_request_has_its_principal),
         cmocka_unit_test(a_redirect_names_the_port_of_the_principal),
         cmocka_unit_test(a_master_without_a_port_for_the_principal),
         cmocka_unit_test(the_longest_address_and_principal_fit),
         cmocka_unit_test(status),
-        cmocka_unit_test(requests_at_levels),
         cmocka_unit_test(answers_at_levels),
-        cmocka_unit_test(requests_of_caches),
         cmocka_unit_test(answers_to_caches),
         cmocka_unit_test(invalidations),
-        cmocka_unit_test(requests_of_acls),
         cmocka_unit_test(answers_about_acls),
         cmocka_unit_test(lists_with_unreadable_nodes),
     };

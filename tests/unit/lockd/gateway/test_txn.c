@@ -41,21 +41,17 @@ static int free_scene(void **state)
     return 0;
 }
 
-static void translate(struct scene *s, const char *method, const char *params,
-                      struct service_request *ret_request)
+static void parse(struct scene *s, const char *method, const char *params,
+                      struct wire_request *ret_request)
 {
     static char line[4096];
-    struct wire_request request;
     struct wire_refusal refusal;
     const int size = snprintf(
         line, sizeof line, "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"%s\",\"params\":{%s}}",
         method, params);
-    if (!wire_parse_request(&s->memory, (struct bytes){.chars = line, .size = (size_t)size},
-                            &request,
-                            &refusal)) {
+    if (!wire_parse_request(&s->memory, bytes_of(line, (size_t)size), ret_request, &refusal)) {
         fail_msg("%s: %s", line, refusal.detail);
     }
-    gateway_request(s->gateway, &request, /* client= */ 5, /* tag= */ 6, "ops", ret_request);
 }
 
 /* ------------------------------------------------------------- transactions */
@@ -67,12 +63,12 @@ static struct bytes path_of(struct bytes name)
 }
 
 /* What the service makes of an operation. */
-static struct lease_command operation_of(const struct service_request *r)
+static struct lease_command operation_of(const struct wire_request *r)
 {
-    struct lease_command c = {.type = r->op == OP_NODE_PUT      ? LEASE_CMD_PUT
-                                      : r->op == OP_NODE_CREATE ? LEASE_CMD_CREATE
-                                      : r->op == OP_NODE_DELETE ? LEASE_CMD_DELETE
-                                      : r->op == OP_NODE_GET    ? LEASE_CMD_GET
+    struct lease_command c = {.type = r->method == OP_NODE_PUT      ? LEASE_CMD_PUT
+                                      : r->method == OP_NODE_CREATE ? LEASE_CMD_CREATE
+                                      : r->method == OP_NODE_DELETE ? LEASE_CMD_DELETE
+                                      : r->method == OP_NODE_GET    ? LEASE_CMD_GET
                                                                 : LEASE_CMD_SET_ACL,
                               .path = path_of(r->name),
                               .kind = r->kind,
@@ -87,7 +83,7 @@ static struct lease_command operation_of(const struct service_request *r)
     return c;
 }
 
-static struct bytes encode(const struct service_txn *txn, uint8_t *parts, size_t size)
+static struct bytes encode(const struct wire_txn *txn, uint8_t *parts, size_t size)
 {
     struct writer w = writer_over(parts, size);
     lease_txn_body_begin(&w, txn->conditions_count, txn->then_count, txn->otherwise_count);
@@ -110,13 +106,13 @@ static struct bytes encode(const struct service_txn *txn, uint8_t *parts, size_t
 static char *run(struct scene *s, const char *params)
 {
     static uint8_t parts[8192];
-    struct service_request request;
-    translate(s, "node.txn", params, &request);
-    assert_int_equal(request.op, OP_NODE_TXN);
+    struct wire_request request;
+    parse(s, "node.txn", params, &request);
+    assert_int_equal(request.method, OP_NODE_TXN);
     const struct lease_command txn = {
         .type = LEASE_CMD_TXN,
         .principal = text("ops"),
-        .txn_body = encode(request.txn, parts, sizeof parts),
+        .txn_body = encode(&request.txn, parts, sizeof parts),
     };
     const struct lease_result result = apply(s->state, txn);
     struct wire_buffer out = {.data = NULL};
@@ -169,24 +165,6 @@ static void results_have_what_the_operations_did(void **state)
            "\"succeeded\":false", "\"name\":\"/ls/a/q/n-0000000000000005\"");
 }
 
-static void home_and_sessions_reach_the_service(void **state)
-{
-    struct service_request r;
-    translate(*state, "node.txn",
-              "\"session\":\"0000000000000001-00000000000000000000000000000000\",\"request\":1,"
-              "\"then\":[{\"op\":\"get\",\"name\":\"/ls/a/f\"},"
-              "{\"op\":\"get\",\"name\":\"/ls/a/g\"}],"
-              "\"home\":\"/ls/a/g\",\"sessions\":[{\"cell\":\"00000000000000ab\","
-              "\"session\":\"0000000000000007-00112233445566778899aabbccddeeff\"}]",
-              &r);
-    assert_true(bytes_equal(r.txn->coordinating_name, bytes_of("/ls/a/g", 7)));
-    assert_int_equal(r.txn->partners_count, 1);
-    assert_int_equal(r.txn->partners[0].cell, 0xab);
-    assert_int_equal(r.txn->partners[0].session, 7);
-    assert_true(bytes_equal(r.txn->partners[0].secret,
-                            bytes_of("00112233445566778899aabbccddeeff", WIRE_SECRET)));
-}
-
 static void refusals_name_part_place_and_node(void **state)
 {
     struct scene *s = *state;
@@ -227,19 +205,19 @@ static void results_of_another_transaction_are_safe(void **state)
              "\"name\":\"/ls/a/%0*d/\"}]",
              LEASE_PATH_MAX, 0);
     for (size_t i = 0; i < 2; i++) {
-        struct service_request request;
-        translate(s, "node.txn", firsts[i], &request);
+        struct wire_request request;
+        parse(s, "node.txn", firsts[i], &request);
         const struct lease_command first = {.type = LEASE_CMD_TXN,
-                                            .txn_body = encode(request.txn, parts, sizeof parts)};
+                                            .txn_body = encode(&request.txn, parts, sizeof parts)};
         const struct lease_result result = apply(s->state, first);
         assert_int_equal(result.rc, i == 0 ? LEASE_OK : LEASE_NO_NODE);
-        translate(s, "node.txn", longest, &request);
+        parse(s, "node.txn", longest, &request);
         struct wire_buffer out = {.data = NULL};
         print_reply(s->gateway,
                     &(struct service_reply){.op = OP_NODE_TXN,
                                             .outcome = i == 0 ? SERVICE_DONE : SERVICE_REFUSED,
                                             .rc = result.rc,
-                                            .txn_body = encode(request.txn, parts, sizeof parts),
+                                            .txn_body = encode(&request.txn, parts, sizeof parts),
                                             .results = result.results},
                     (struct bytes)BYTES_LITERAL("1"), "ops", &out);
         wire_append(&out, "", 1);
@@ -250,52 +228,6 @@ static void results_of_another_transaction_are_safe(void **state)
 }
 
 /* ------------------------------------------------------------------- writes */
-
-static void writes_have_their_options(void **state)
-{
-    struct scene *s = *state;
-    struct service_request r;
-    translate(s, "node.put",
-              "\"name\":\"/ls/a/f\",\"content\":\"\",\"ttl_ms\":5000,"
-              "\"if_held\":\"/ls/a/l:shared:8\"",
-              &r);
-    assert_int_equal(r.ttl_ms, 5000);
-    assert_true(bytes_equal(r.guard.path, text("/ls/a/l")));
-    assert_int_equal(r.guard.mode, LEASE_SHARED);
-    assert_int_equal(r.guard.token, 8);
-    translate(
-        s, "node.put",
-        "\"name\":\"/ls/a/f\",\"content\":\"\",\"ttl_ms\":0,\"if_lock\":\"/ls/a/l\"," SESSION,
-        &r);
-    assert_true(r.ttl_ms == LEASE_TTL_NONE);
-    assert_true(bytes_equal(r.guard.path, text("/ls/a/l")));
-    assert_int_equal(r.guard.mode, 0);
-    assert_int_equal(r.guard.token, 0);
-    translate(s, "node.create", "\"name\":\"/ls/a/f\",\"kind\":\"file\"", &r);
-    assert_int_equal(r.ttl_ms, 0);
-    assert_null(r.guard.path.data);
-    assert_false(r.sequential);
-    translate(s, "lock.acquire", "\"name\":\"/ls/a/f\",\"places\":3," SESSION, &r);
-    assert_int_equal(r.places, 3);
-    assert_int_equal(r.mode, LEASE_SHARED);
-}
-
-static void quotas_have_a_subject(void **state)
-{
-    struct scene *s = *state;
-    struct service_request r;
-    translate(s, "cell.configure", "\"name\":\"/ls/a/d\",\"nodes\":7", &r);
-    assert_true(r.sets_quota);
-    assert_true(bytes_equal(r.name, text("/ls/a/d")));
-    assert_null(r.owner.data);
-    assert_int_equal(r.quota_nodes, 7);
-    assert_true(r.quota_bytes == LEASE_QUOTA_NONE);
-    translate(s, "cell.configure", "\"principal\":\"web\",\"bytes\":8", &r);
-    assert_true(bytes_equal(r.owner, text("web")));
-    assert_true(r.quota_nodes == LEASE_QUOTA_NONE);
-    translate(s, "cell.configure", "\"history_bytes\":1048576", &r);
-    assert_false(r.sets_quota);
-}
 
 /* ------------------------------------------------------------------ replies */
 
@@ -395,11 +327,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(results_have_what_the_operations_did),
-        TEST(home_and_sessions_reach_the_service),
         TEST(refusals_name_part_place_and_node),
         TEST(results_of_another_transaction_are_safe),
-        TEST(writes_have_their_options),
-        TEST(quotas_have_a_subject),
         TEST(refusals_name_the_limit),
         TEST(stat_shows_owner_quota_and_time),
         TEST(overviews_have_quotas),

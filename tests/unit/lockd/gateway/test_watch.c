@@ -35,80 +35,6 @@ static void expect(struct gateway *g, const struct service_reply *reply, const c
 
 /* ----------------------------------------------------------------- requests */
 
-static void requests_that_open(void **state)
-{
-    struct wire_request in = {.method = OP_NODE_OPEN,
-                              .name = {.chars = "/ls/a/e", .size = 7},
-                              .kind = LEASE_FILE,
-                              .ephemeral = true,
-                              .has_content = true,
-                              .content = {.chars = "c", .size = 1},
-                              .if_instance = LEASE_ANY,
-                              .handle = 3};
-    struct service_request out;
-    gateway_request(*state, &in, /* client= */ 5, /* tag= */ 6, "local", &out);
-    assert_int_equal(out.op, OP_NODE_OPEN);
-    assert_int_equal(out.kind, LEASE_FILE);
-    assert_true(out.ephemeral);
-    assert_true(bytes_equal(out.content, bytes_of("c", 1)));
-    assert_true(out.if_instance == LEASE_ANY);
-    assert_int_equal(out.handle, 3);
-    /* Without `create` the request has no kind. */
-    in = (struct wire_request){.method = OP_NODE_OPEN, .if_instance = 9};
-    gateway_request(*state, &in, 5, 6, "local", &out);
-    assert_int_equal(out.kind, 0);
-    assert_false(out.ephemeral);
-    assert_int_equal(out.if_instance, 9);
-}
-
-static void requests_that_watch(void **state)
-{
-    static const struct wire_watch watches[] = {
-        {.watch = 7,
-         .name = {.chars = "/ls/a/d", .size = 7},
-         .scope = WIRE_SCOPE_SUBTREE,
-         .watched = WIRE_WATCH_LOCK | WIRE_WATCH_DELETE,
-         .from = 44,
-         .if_instance = LEASE_ANY,
-         .content = true},
-        {.watch = 8,
-         .name = {.chars = "/ls/a/e", .size = 7},
-         .scope = WIRE_SCOPE_NODE,
-         .watched = WIRE_WATCHED_ALL,
-         .from = LEASE_ANY,
-         .if_instance = 5,
-         .old = true},
-    };
-    static const uint64_t removed_watches[] = {4, 3};
-    const struct wire_request add = {
-        .method = OP_WATCH_ADD, .watches = watches, .watches_count = 2};
-    struct service_request out;
-    gateway_request(*state, &add, /* client= */ 5, /* tag= */ 6, "local", &out);
-    assert_int_equal(out.op, OP_WATCH_ADD);
-    assert_int_equal(out.watches_count, 2);
-    assert_int_equal(out.unwatch_count, 0);
-    assert_int_equal(out.watches[0].watch, 7);
-    assert_true(bytes_equal(out.watches[0].name, bytes_of("/ls/a/d", 7)));
-    assert_int_equal(out.watches[0].scope, WIRE_SCOPE_SUBTREE);
-    assert_int_equal(out.watches[0].watched, WIRE_WATCH_LOCK | WIRE_WATCH_DELETE);
-    assert_int_equal(out.watches[0].from, 44);
-    assert_true(out.watches[0].if_instance == LEASE_ANY);
-    assert_true(out.watches[0].content);
-    assert_false(out.watches[0].old);
-    assert_true(out.watches[1].from == LEASE_ANY);
-    assert_int_equal(out.watches[1].if_instance, 5);
-    assert_false(out.watches[1].content);
-    assert_true(out.watches[1].old);
-
-    const struct wire_request without = {
-        .method = OP_WATCH_REMOVE, .removed_watches = removed_watches, .unwatch_count = 2};
-    gateway_request(*state, &without, 5, 6, "local", &out);
-    assert_int_equal(out.op, OP_WATCH_REMOVE);
-    assert_int_equal(out.watches_count, 0);
-    assert_int_equal(out.unwatch_count, 2);
-    assert_int_equal(out.removed_watches[1], 3);
-}
-
 /* ------------------------------------------------------------------ replies */
 
 static void results(void **state)
@@ -306,8 +232,6 @@ static void other_events(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(requests_that_open),
-        cmocka_unit_test(requests_that_watch),
         cmocka_unit_test(results),
         cmocka_unit_test(lock_delays),
         cmocka_unit_test(each_change),

@@ -13,8 +13,8 @@ struct wire_request transfer_request(const struct transfer *t)
 {
     return (struct wire_request){.method = OP_CELL_BACKUP,
                                  .max_level = t->facts.slot == 0 ? backup_max_level() : 0,
-                                 .slot = t->facts.slot,
-                                 .at = t->next,
+                                 .part_slot = t->facts.slot,
+                                 .part_at = t->next,
                                  .if_generation = LEASE_ANY,
                                  .if_instance = LEASE_ANY};
 }

@@ -12,7 +12,7 @@
 struct transfer {
     struct backup_file *file;         /* Borrowed. */
     struct backup_facts facts;        /* Of the snapshot; slot 0: no piece of it has come yet. */
-    struct wire_snapshot_cursor next; /* Where the next piece begins; empty after the last. */
+    struct paxos_cursor next; /* Where the next piece begins; empty after the last. */
     uint64_t bytes;                   /* Received of this snapshot. */
 };
 

@@ -230,8 +230,8 @@ static enum exit_code commit(struct remote *r, const struct wire_request *operat
 {
     struct wire_request request = remote_request(OP_NODE_TXN);
     struct wire_reply reply;
-    request.then = operations;
-    request.then_count = count;
+    request.txn.then = operations;
+    request.txn.then_count = count;
     const enum exit_code code = remote_ask(r, &request, &reply);
     return code != EXIT_DONE || reply.error == WIRE_OK ? code : remote_refused(r, &reply);
 }

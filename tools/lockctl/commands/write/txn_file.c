@@ -294,20 +294,20 @@ static void translate(struct txn_file *file, const struct wire_request *request)
 {
     enum { TEXTS = 6 }; /* Allocations for one operation. */
     struct lockd_condition *conditions =
-        batch_allocate((request->conditions_count + 1) * sizeof *conditions);
+        batch_allocate((request->txn.conditions_count + 1) * sizeof *conditions);
     file->texts = batch_allocate((size_t)(LEASE_TXN_MAX + 1) * TEXTS * sizeof *file->texts);
     file->texts[file->texts_count++] = (char *)conditions;
-    for (size_t i = 0; i < request->conditions_count; i++) {
-        conditions[i] = condition_of(file, &request->conditions[i]);
+    for (size_t i = 0; i < request->txn.conditions_count; i++) {
+        conditions[i] = condition_of(file, &request->txn.conditions[i]);
     }
     file->txn = (struct lockd_txn){
         .size = sizeof file->txn,
         .conditions = conditions,
-        .conditions_count = request->conditions_count,
-        .then = operations_of(file, request->then, request->then_count),
-        .then_count = request->then_count,
-        .otherwise = operations_of(file, request->otherwise, request->otherwise_count),
-        .otherwise_count = request->otherwise_count};
+        .conditions_count = request->txn.conditions_count,
+        .then = operations_of(file, request->txn.then, request->txn.then_count),
+        .then_count = request->txn.then_count,
+        .otherwise = operations_of(file, request->txn.otherwise, request->txn.otherwise_count),
+        .otherwise_count = request->txn.otherwise_count};
 }
 
 /* Whether an element of the lists refers to a lock of the request's session. */

@@ -118,7 +118,7 @@ static const struct wire_status status_of_a_candidate = {
 };
 
 #define OWNER                                                                                  \
-    .session = UINT64_MAX, .label = BYTES_LITERAL("a \"b\" \xc3\xa9"),
+    .session = UINT64_MAX, .label = BYTES_LITERAL("a \"b\" \xc3\xa9"),                        \
     .principal = BYTES_LITERAL("team-a")
 
 static const struct wire_overview_claim overview_queue[] = {
@@ -211,7 +211,7 @@ static const struct wire_snapshot_piece first_part = {
 };
 static const struct wire_snapshot_piece last_part = {
     .slot = 7,
-    .at = {.size = WIRE_CURSOR_MAX, .bytes = {1, 2, 3}},
+    .at = {.size = PAXOS_CURSOR_MAX, .bytes = {1, 2, 3}},
     .total = 0xfedcba9876543210,
     .cell_level = 9,
     .wrapped = true,

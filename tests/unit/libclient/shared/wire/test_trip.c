@@ -100,28 +100,28 @@ static void assert_operation_equal(const struct wire_request *a, const struct wi
 
 static void assert_txn_equal(const struct wire_request *a, const struct wire_request *b)
 {
-    assert_int_equal(a->conditions_count, b->conditions_count);
-    for (uint32_t i = 0; i < a->conditions_count; i++) {
-        assert_int_equal(a->conditions[i].test, b->conditions[i].test);
-        assert_true(same(a->conditions[i].path, b->conditions[i].path));
-        assert_int_equal(a->conditions[i].number, b->conditions[i].number);
-        assert_true(same(a->conditions[i].content, b->conditions[i].content));
-        assert_guard_equal(&a->conditions[i].guard, &b->conditions[i].guard);
+    assert_int_equal(a->txn.conditions_count, b->txn.conditions_count);
+    for (uint32_t i = 0; i < a->txn.conditions_count; i++) {
+        assert_int_equal(a->txn.conditions[i].test, b->txn.conditions[i].test);
+        assert_true(same(a->txn.conditions[i].path, b->txn.conditions[i].path));
+        assert_int_equal(a->txn.conditions[i].number, b->txn.conditions[i].number);
+        assert_true(same(a->txn.conditions[i].content, b->txn.conditions[i].content));
+        assert_guard_equal(&a->txn.conditions[i].guard, &b->txn.conditions[i].guard);
     }
-    assert_int_equal(a->then_count, b->then_count);
-    for (uint32_t i = 0; i < a->then_count; i++) {
-        assert_operation_equal(&a->then[i], &b->then[i]);
+    assert_int_equal(a->txn.then_count, b->txn.then_count);
+    for (uint32_t i = 0; i < a->txn.then_count; i++) {
+        assert_operation_equal(&a->txn.then[i], &b->txn.then[i]);
     }
-    assert_int_equal(a->otherwise_count, b->otherwise_count);
-    for (uint32_t i = 0; i < a->otherwise_count; i++) {
-        assert_operation_equal(&a->otherwise[i], &b->otherwise[i]);
+    assert_int_equal(a->txn.otherwise_count, b->txn.otherwise_count);
+    for (uint32_t i = 0; i < a->txn.otherwise_count; i++) {
+        assert_operation_equal(&a->txn.otherwise[i], &b->txn.otherwise[i]);
     }
-    assert_true(same(a->home, b->home));
-    assert_int_equal(a->partners_count, b->partners_count);
-    for (uint32_t i = 0; i < a->partners_count; i++) {
-        assert_int_equal(a->partners[i].cell, b->partners[i].cell);
-        assert_int_equal(a->partners[i].session, b->partners[i].session);
-        assert_true(same(a->partners[i].secret, b->partners[i].secret));
+    assert_true(same(a->txn.coordinating_name, b->txn.coordinating_name));
+    assert_int_equal(a->txn.partners_count, b->txn.partners_count);
+    for (uint32_t i = 0; i < a->txn.partners_count; i++) {
+        assert_int_equal(a->txn.partners[i].cell, b->txn.partners[i].cell);
+        assert_int_equal(a->txn.partners[i].session, b->txn.partners[i].session);
+        assert_true(same(a->txn.partners[i].secret, b->txn.partners[i].secret));
     }
 }
 
@@ -132,7 +132,7 @@ static void assert_request_equal(const struct wire_request *a, const struct wire
     assert_txn_equal(a, b);
     assert_int_equal(a->places, b->places);
     assert_int_equal(a->sets_quota, b->sets_quota);
-    assert_true(same(a->principal, b->principal));
+    assert_true(same(a->owner, b->owner));
     assert_true(a->quota_nodes == b->quota_nodes);
     assert_true(a->quota_bytes == b->quota_bytes);
     assert_int_equal(a->history_bytes, b->history_bytes);
@@ -156,11 +156,11 @@ static void assert_request_equal(const struct wire_request *a, const struct wire
     assert_int_equal(a->cell, b->cell);
     assert_int_equal(a->partner, b->partner);
     assert_memory_equal(&a->ticket, &b->ticket, sizeof a->ticket);
-    assert_int_equal(a->slot, b->slot);
+    assert_int_equal(a->part_slot, b->part_slot);
     assert_int_equal(a->max_level, b->max_level);
     assert_int_equal(a->stored_age_ms, b->stored_age_ms);
-    assert_int_equal(a->at.size, b->at.size);
-    assert_memory_equal(a->at.bytes, b->at.bytes, sizeof a->at.bytes);
+    assert_int_equal(a->part_at.size, b->part_at.size);
+    assert_memory_equal(a->part_at.bytes, b->part_at.bytes, sizeof a->part_at.bytes);
 }
 
 /* Damaged requests are parsed or refused.  Printing the result again lets a sanitizer detect

@@ -194,8 +194,8 @@ static void assert_overview_equal(const struct wire_overview *a, const struct wi
     assert_int_equal(a->totals.events, b->totals.events);
 }
 
-static void assert_place_equal(const struct wire_snapshot_cursor *a,
-                               const struct wire_snapshot_cursor *b)
+static void assert_place_equal(const struct paxos_cursor *a,
+                               const struct paxos_cursor *b)
 {
     assert_int_equal(a->size, b->size);
     assert_memory_equal(a->bytes, b->bytes, sizeof a->bytes);

@@ -236,9 +236,9 @@ static const char *reason_of(uint32_t conditions, uint32_t then, uint32_t otherw
     const bool ok =
         wire_parse_request(&memory, bytes_of(b.data, b.size), &request, &refusal);
     if (ok) {
-        assert_int_equal(request.conditions_count, conditions);
-        assert_int_equal(request.then_count, then);
-        assert_int_equal(request.otherwise_count, otherwise);
+        assert_int_equal(request.txn.conditions_count, conditions);
+        assert_int_equal(request.txn.then_count, then);
+        assert_int_equal(request.txn.otherwise_count, otherwise);
     }
     wire_buffer_free(&b);
     wire_memory_free(&memory);
@@ -271,11 +271,11 @@ static void test_contents(void **state)
     struct wire_request r;
     struct wire_refusal refusal;
     assert_true(wire_parse_request(&memory, text(line), &r, &refusal));
-    assert_text(r.conditions[0].content, "\1");
-    assert_text(r.conditions[1].content, "\2");
-    assert_text(r.then[0].content, "\3\4");
-    assert_text(r.then[1].content, "");
-    assert_text(r.otherwise[0].content, "\5\6\7");
+    assert_text(r.txn.conditions[0].content, "\1");
+    assert_text(r.txn.conditions[1].content, "\2");
+    assert_text(r.txn.then[0].content, "\3\4");
+    assert_text(r.txn.then[1].content, "");
+    assert_text(r.txn.otherwise[0].content, "\5\6\7");
     assert_text(r.id, "1");
     wire_memory_free(&memory);
 }
