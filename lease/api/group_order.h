@@ -118,7 +118,7 @@ enum group_step {
      * its barred cells.  Each change of the mark issues a new number. */
     GROUP_MARK,
     /* Only a cell's own master issues this order, when another cell has first confirmed its
-     * membership.  From then on the cell serves only with standing; see lockd/core/gate.h. */
+     * membership.  From then on the cell serves only with standing; see lockd/core/group/gate.h. */
     GROUP_REQUIRE_STANDING,
     /* A query by which an operator gives the cell standing. */
     GROUP_CONFIRM,

@@ -19,7 +19,7 @@
 
 #include "lease/group/backup.h"
 #include "lease/group/group.h"
-#include "lockd/core/first_admin.h"
+#include "lockd/core/access/first_admin.h"
 #include "lockd/boot/owner.h"
 #include "lockd/store/backup.h"
 #include "paxos/base/min_max.h"

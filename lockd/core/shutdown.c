@@ -5,15 +5,15 @@
  * Paxos first waits until all proposed slots are chosen.  Then it hands the mastership over by
  * itself.
  */
-#include "lockd/core/backlog.h"
+#include "lockd/core/commands/backlog.h"
 #include "lockd/core/cache/caches.h"
-#include "lockd/core/commands.h"
-#include "lockd/core/core.h"
-#include "lockd/core/reads.h"
-#include "lockd/core/sessions.h"
-#include "lockd/core/tables.h"
+#include "lockd/core/commands/commands.h"
+#include "lockd/core/base/core.h"
+#include "lockd/core/requests/reads.h"
+#include "lockd/core/sessions/sessions.h"
+#include "lockd/core/replica/tables.h"
 #include "lockd/core/twophase/twophase.h"
-#include "lockd/core/waiting.h"
+#include "lockd/core/sessions/waiting.h"
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/pure.h"

@@ -29,7 +29,7 @@
 #include "lockd/audit/audit.h"
 #include "lockd/cells/routes.h"
 #include "lockd/clients/clients.h"
-#include "lockd/core/budgets.h"
+#include "lockd/core/access/budgets.h"
 #include "lockd/gateway/gateway.h"
 #include "lockd/http/server.h"
 #include "lockd/http/stand_in.h"

@@ -3,12 +3,12 @@
  * limits.c -- refuses requests of principals that exceed their limits, and tells the
  * operator.
  *
- * lockd/core/limits.h decides.  Sizes are computed from the texts of a message, because it may
+ * lockd/core/access/limits.h decides.  Sizes are computed from the texts of a message, because it may
  * have been parsed, or will be printed, by another thread.
  */
 #include "lockd/loop/internal.h"
 
-#include "lockd/core/limits.h"
+#include "lockd/core/access/limits.h"
 #include "lockd/core/znode/zookeeper.h"
 #include "lockd/os/clock.h"
 #include "lockd/os/trace.h"

@@ -23,7 +23,7 @@
  * The accepting replica only answers to refuse: with a line of ASCII that has the reason, and
  * the end of the connection.  The connecting replica logs that line.  The line may not be
  * authenticated, so it never changes a store or a vote.  It only counts as evidence that a replica
- * without a master is orphaned (lockd/core/orphan.h).
+ * without a master is orphaned (lockd/core/replica/orphan.h).
  */
 #ifndef LOCKD_PEERS_HELLO_H
 #define LOCKD_PEERS_HELLO_H

@@ -96,7 +96,7 @@ TABLE = (
     ("lockd/clients/*", ["lockd/clients/*", *DAEMON, "lockd/core/service.h",
                          "libclient/shared/wire/wire.h", "libclient/shared/wire/fields.h",
                          "libclient/shared/tls/tls.h", "libclient/shared/tls/credential.h",
-                         "lockd/core/forward.h", "paxos/paxos.h", "lease/znode/protocol.h"], SHELL),
+                         "lockd/core/replica/forward.h", "paxos/paxos.h", "lease/znode/protocol.h"], SHELL),
     # To other cells the daemon is a client, with liblockd's engine and driver.
     ("lockd/cells/*",
      ["lockd/cells/*", *DAEMON, "lease/api/*", "paxos/base/*", "libclient/shared/tls/tls.h",
@@ -117,7 +117,7 @@ TABLE = (
      Only(FIVE | {"stdio.h", "stdarg.h", "inttypes.h", "time.h"})),
     ("lockd/http/views/*",
      ["lockd/http/views/*", "lockd/http/page/page.h", "lease/api/*", "lease/lease.h",
-      "lease/browse.h", "lease/group/group.h", "lease/znode/operator.h", "lockd/core/leader.h",
+      "lease/browse.h", "lease/group/group.h", "lease/znode/operator.h", "lockd/core/requests/leader.h",
       "libclient/shared/deadlock/stuck.h", "libclient/shared/health/health.h"],
      Only(FIVE | {"stdio.h", "stdlib.h", "inttypes.h", "jansson.h"})),
     ("lockd/http/*",

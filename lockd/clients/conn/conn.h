@@ -59,7 +59,7 @@
 #include "lockd/config/address.h"
 #include "lockd/os/certificates.h"
 #include "lockd/config/config.h"
-#include "lockd/core/forward.h"
+#include "lockd/core/replica/forward.h"
 
 enum {
     CONN_READ_SIZE = 256 * 1024, /* Bytes that one read() may return. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * forward.c -- holds, forwards and dismisses connections, as lockd/core/forward.h decides.
+ * forward.c -- holds, forwards and dismisses connections, as lockd/core/replica/forward.h decides.
  *
  * The request that starts forwarding stays in the connection's input.  So the master answers it
  * if a link comes about, and otherwise this replica reads it a second time.

@@ -5,7 +5,7 @@
  *     client <--> conn | conn <------ link ------> conn --> service
  *                 follower                         master
  *
- *     forward.c  carries out the decisions of lockd/core/forward.h
+ *     forward.c  carries out the decisions of lockd/core/replica/forward.h
  *     link.c     the follower's end of a link: dials, and copies lines
  *     admit.c    the master's end: turns the link into a client
  *

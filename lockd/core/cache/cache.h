@@ -15,8 +15,8 @@
 #define LOCKD_CORE_CACHE_CACHE_H
 
 #include "lease/command.h"
-#include "lockd/core/client_index.h"
-#include "lockd/core/queue.h"
+#include "lockd/core/base/client_index.h"
+#include "lockd/core/base/queue.h"
 #include "paxos/base/shares.h"
 
 struct service;

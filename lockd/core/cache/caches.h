@@ -8,8 +8,8 @@
 #ifndef LOCKD_CORE_CACHE_CACHES_H
 #define LOCKD_CORE_CACHE_CACHES_H
 
-#include "lockd/core/core.h"
-#include "lockd/core/queue.h"
+#include "lockd/core/base/core.h"
+#include "lockd/core/base/queue.h"
 
 /* May the session of this client cache the node at `path`, or its absence?  If so, the grant
  * is recorded. */

@@ -85,10 +85,10 @@
 #include "lockd/core/cache/cache.h"
 
 #include "lockd/core/cache/caches.h"
-#include "lockd/core/commands.h"
-#include "lockd/core/core.h"
-#include "lockd/core/sessions.h"
-#include "lockd/core/shortage.h"
+#include "lockd/core/commands/commands.h"
+#include "lockd/core/base/core.h"
+#include "lockd/core/sessions/sessions.h"
+#include "lockd/core/access/shortage.h"
 
 #include "paxos/base/list.h"
 #include "paxos/base/pure.h"

@@ -21,10 +21,10 @@
 #include "lockd/core/cache/cache.h"
 
 #include "lockd/core/cache/caches.h"
-#include "lockd/core/commands.h"
-#include "lockd/core/core.h"
-#include "lockd/core/group.h"
-#include "lockd/core/sessions.h"
+#include "lockd/core/commands/commands.h"
+#include "lockd/core/base/core.h"
+#include "lockd/core/group/group.h"
+#include "lockd/core/sessions/sessions.h"
 
 #include "paxos/base/pure.h"
 

@@ -18,7 +18,7 @@
 #include "lockd/core/cache/cache.h"
 
 #include "lockd/core/cache/caches.h"
-#include "lockd/core/core.h"
+#include "lockd/core/base/core.h"
 
 #include "paxos/base/pure.h"
 

@@ -24,7 +24,7 @@
  */
 #include "lockd/core/cache/cache.h"
 
-#include "lockd/core/core.h"
+#include "lockd/core/base/core.h"
 
 #include "paxos/base/list.h"
 #include "paxos/base/pure.h"

@@ -17,7 +17,7 @@
 #include "lockd/core/cache/cache.h"
 
 #include "lockd/core/cache/caches.h"
-#include "lockd/core/core.h"
+#include "lockd/core/base/core.h"
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/pure.h"

@@ -9,7 +9,7 @@
  */
 #include "lockd/core/twophase/internal.h"
 
-#include "lockd/core/txn.h"
+#include "lockd/core/requests/txn.h"
 
 #include "paxos/base/pure.h"
 

@@ -18,9 +18,9 @@
 #include "lockd/core/twophase/internal.h"
 
 #include "lockd/core/cache/caches.h"
-#include "lockd/core/commands.h"
-#include "lockd/core/exceeded.h"
-#include "lockd/core/txn.h"
+#include "lockd/core/commands/commands.h"
+#include "lockd/core/base/exceeded.h"
+#include "lockd/core/requests/txn.h"
 
 #include "paxos/base/pure.h"
 

@@ -8,9 +8,9 @@
 #include "lockd/core/twophase/hold.h"
 
 #include "lease/group/backup.h"
-#include "lockd/core/commands.h"
-#include "lockd/core/group.h"
-#include "lockd/core/tables.h"
+#include "lockd/core/commands/commands.h"
+#include "lockd/core/group/group.h"
+#include "lockd/core/replica/tables.h"
 #include "lockd/core/twophase/internal.h"
 
 #include "paxos/base/min_max.h"

@@ -9,7 +9,7 @@
 #ifndef LOCKD_CORE_TWOPHASE_HOLD_H
 #define LOCKD_CORE_TWOPHASE_HOLD_H
 
-#include "lockd/core/core.h"
+#include "lockd/core/base/core.h"
 
 /* Executes the query, once a majority has confirmed this master.  Encodes a report
  * with a struct group_activity.  A query for the cell 0 holds nothing. */

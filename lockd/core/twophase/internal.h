@@ -18,7 +18,7 @@
 #define LOCKD_CORE_TWOPHASE_INTERNAL_H
 
 #include "lease/twophase/share.h"
-#include "lockd/core/commands.h"
+#include "lockd/core/commands/commands.h"
 #include "lockd/core/twophase/twophase.h"
 #include "paxos/base/list.h"
 #include "paxos/base/shares.h"

@@ -10,9 +10,9 @@
  */
 #include "lockd/core/twophase/internal.h"
 
-#include "lockd/core/access.h"
-#include "lockd/core/group.h"
-#include "lockd/core/reads.h"
+#include "lockd/core/access/access.h"
+#include "lockd/core/group/group.h"
+#include "lockd/core/requests/reads.h"
 
 #include "paxos/base/pure.h"
 

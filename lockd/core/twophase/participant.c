@@ -9,8 +9,8 @@
  */
 #include "lockd/core/twophase/internal.h"
 
-#include "lockd/core/commands.h"
-#include "lockd/core/txn.h"
+#include "lockd/core/commands/commands.h"
+#include "lockd/core/requests/txn.h"
 
 #include "paxos/base/pure.h"
 

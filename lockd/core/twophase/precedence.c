@@ -13,7 +13,7 @@
  */
 #include "lockd/core/twophase/internal.h"
 
-#include "lockd/core/group.h"
+#include "lockd/core/group/group.h"
 
 #include "paxos/base/pure.h"
 

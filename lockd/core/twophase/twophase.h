@@ -14,8 +14,8 @@
 #ifndef LOCKD_CORE_TWOPHASE_TWOPHASE_H
 #define LOCKD_CORE_TWOPHASE_TWOPHASE_H
 
-#include "lockd/core/core.h"
-#include "lockd/core/queue.h"
+#include "lockd/core/base/core.h"
+#include "lockd/core/base/queue.h"
 
 struct pending_read;
 

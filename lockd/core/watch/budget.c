@@ -7,11 +7,11 @@
  */
 #include "lockd/core/watch/watch.h"
 
-#include "lockd/core/access.h"
-#include "lockd/core/budgets.h"
-#include "lockd/core/core.h"
-#include "lockd/core/exceeded.h"
-#include "lockd/core/shortage.h"
+#include "lockd/core/access/access.h"
+#include "lockd/core/access/budgets.h"
+#include "lockd/core/base/core.h"
+#include "lockd/core/base/exceeded.h"
+#include "lockd/core/access/shortage.h"
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/pure.h"

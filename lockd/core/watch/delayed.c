@@ -23,8 +23,8 @@
 #include "lockd/core/watch/watch.h"
 
 #include "lockd/core/cache/caches.h"
-#include "lockd/core/core.h"
-#include "lockd/core/read_levels.h"
+#include "lockd/core/base/core.h"
+#include "lockd/core/requests/read_levels.h"
 
 #include "paxos/base/shares.h"
 #include "paxos/base/pure.h"

@@ -17,8 +17,8 @@
  */
 #include "lockd/core/watch/watch.h"
 
-#include "lockd/core/core.h"
-#include "lockd/core/group.h"
+#include "lockd/core/base/core.h"
+#include "lockd/core/group/group.h"
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/pure.h"

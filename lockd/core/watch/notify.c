@@ -19,8 +19,8 @@
  */
 #include "lockd/core/watch/watch.h"
 
-#include "lockd/core/access.h"
-#include "lockd/core/core.h"
+#include "lockd/core/access/access.h"
+#include "lockd/core/base/core.h"
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/pure.h"

@@ -17,7 +17,7 @@
  */
 #include "lockd/core/watch/watch.h"
 
-#include "lockd/core/core.h"
+#include "lockd/core/base/core.h"
 
 #include "paxos/base/pure.h"
 

@@ -16,7 +16,7 @@
 #ifndef LOCKD_CORE_WATCH_WATCH_H
 #define LOCKD_CORE_WATCH_WATCH_H
 
-#include "lockd/core/client_index.h"
+#include "lockd/core/base/client_index.h"
 #include "lockd/core/service.h"
 #include "lockd/core/watch/steps.h"
 #include "paxos/base/hash_table.h"

@@ -20,7 +20,7 @@
  */
 #include "lockd/core/watch/watch.h"
 
-#include "lockd/core/core.h"
+#include "lockd/core/base/core.h"
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/hash.h"

@@ -12,10 +12,10 @@
  */
 #include "lockd/core/watch/watch.h"
 
-#include "lockd/core/access.h"
-#include "lockd/core/core.h"
-#include "lockd/core/group.h"
-#include "lockd/core/reads.h"
+#include "lockd/core/access/access.h"
+#include "lockd/core/base/core.h"
+#include "lockd/core/group/group.h"
+#include "lockd/core/requests/reads.h"
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/pure.h"

@@ -5,7 +5,7 @@
 #ifndef LOCKD_CORE_WATCH_WATCHES_H
 #define LOCKD_CORE_WATCH_WATCHES_H
 
-#include "lockd/core/core.h"
+#include "lockd/core/base/core.h"
 
 void watch_request(struct service *s, uint64_t now_ms, const struct wire_request *request);
 void unwatch_request(struct service *s, const struct wire_request *request);

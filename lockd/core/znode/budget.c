@@ -6,8 +6,8 @@
  * The protocol can't refuse a watch, so a shortage always costs a connection.  That is the largest
  * one of the largest host, whichever has asked.  Native clients have budgets of their own.
  */
-#include "lockd/core/budgets.h"
-#include "lockd/core/shortage.h"
+#include "lockd/core/access/budgets.h"
+#include "lockd/core/access/shortage.h"
 #include "lockd/core/znode/internal.h"
 
 #include "paxos/base/pure.h"

@@ -5,7 +5,7 @@
 #ifndef LOCKD_CORE_ZNODE_HOOKS_H
 #define LOCKD_CORE_ZNODE_HOOKS_H
 
-#include "lockd/core/core.h"
+#include "lockd/core/base/core.h"
 
 /* A macro, so that a build without the protocol links none of these functions. */
 #define SERVES_ZOOKEEPER(s) (LOCKD_ZOOKEEPER && (s)->config.zookeeper)

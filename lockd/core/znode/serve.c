@@ -8,7 +8,7 @@
  */
 #include "lockd/core/znode/internal.h"
 
-#include "lockd/core/shortage.h"
+#include "lockd/core/access/shortage.h"
 
 #include "paxos/base/pure.h"
 

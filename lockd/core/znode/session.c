@@ -7,9 +7,9 @@
  * renewed the session here, and a later master starts a full timeout after it.  Requests start the
  * next round well before, so a busy connection never waits for one.
  */
-#include "lockd/core/budgets.h"
-#include "lockd/core/commands.h"
-#include "lockd/core/shortage.h"
+#include "lockd/core/access/budgets.h"
+#include "lockd/core/commands/commands.h"
+#include "lockd/core/access/shortage.h"
 #include "lockd/core/znode/internal.h"
 
 #include "paxos/base/min_max.h"

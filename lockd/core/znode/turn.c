@@ -2,8 +2,8 @@
  *
  * turn.c -- the part of ZooKeeper's clients in a turn of the service; see hooks.h.
  */
-#include "lockd/core/backlog.h"
-#include "lockd/core/commands.h"
+#include "lockd/core/commands/backlog.h"
+#include "lockd/core/commands/commands.h"
 #include "lockd/core/znode/watches.h"
 
 #include "paxos/base/min_max.h"

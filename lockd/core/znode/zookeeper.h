@@ -12,7 +12,7 @@
 #define LOCKD_CORE_ZNODE_ZOOKEEPER_H
 
 #include "lease/znode/znode.h"
-#include "lockd/core/limits.h"
+#include "lockd/core/access/limits.h"
 #include "lockd/core/service.h"
 
 enum {

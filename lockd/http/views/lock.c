@@ -4,7 +4,7 @@
  */
 #include "lockd/http/views/internal.h"
 
-#include "lockd/core/leader.h"
+#include "lockd/core/requests/leader.h"
 #include "lockd/http/views/timeline.h"
 #include "paxos/base/min_max.h"
 

@@ -7,7 +7,7 @@
  */
 #include "lockd/http/views/internal.h"
 
-#include "lockd/core/leader.h"
+#include "lockd/core/requests/leader.h"
 
 enum { SHOWS_ALL, SHOWS_WAITING, SHOWS_ELECTIONS };
 static const char *const filters[] = {"", "waiting", "elections", NULL};

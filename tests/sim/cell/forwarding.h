@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * forwarding.h -- holds, forwards and dismisses a replica's connections, by the real rules of
- * lockd/core/forward.h.  It does the work of lockd/clients/conn/forward.c and link.c.
+ * lockd/core/replica/forward.h.  It does the work of lockd/clients/conn/forward.c and link.c.
  *
  * A transport (links/, or group/tcp.c) carries the bytes.  A follower's link is one more of its
  * connections, so the link has the same faults as a client's, and the master's side has the same

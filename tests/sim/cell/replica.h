@@ -12,8 +12,8 @@
 #ifndef TESTS_SIM_CELL_REPLICA_H
 #define TESTS_SIM_CELL_REPLICA_H
 
-#include "lockd/core/forward.h"
-#include "lockd/core/limits.h"
+#include "lockd/core/replica/forward.h"
+#include "lockd/core/access/limits.h"
 #include "lockd/core/service.h"
 #include "tests/sim/disk/disk.h"
 #include "tests/sim/piles/meter.h"

@@ -6,7 +6,7 @@
 #include "tests/unit/lockd/core/requests.h"
 
 #include "lease/znode/protocol.h"
-#include "lockd/core/backlog.h"
+#include "lockd/core/commands/backlog.h"
 
 enum {
     SMALL = 20,

@@ -3,7 +3,7 @@
  * The last sessions, watches and cached names go to smaller users and to operators, even if
  * requests come faster than the log answers them.
  */
-#include "lockd/core/budgets.h"
+#include "lockd/core/access/budgets.h"
 #include "tests/unit/lockd/core/requests.h"
 
 enum { SESSIONS = 1041, BURST = 100 }; /* 1,024 and the reserves of 16 and 1. */

@@ -9,7 +9,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "lockd/core/forward.h"
+#include "lockd/core/replica/forward.h"
 
 #define NEVER UINT64_MAX
 

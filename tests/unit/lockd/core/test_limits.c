@@ -8,7 +8,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "lockd/core/limits.h"
+#include "lockd/core/access/limits.h"
 #include "paxos/base/rng.h"
 
 enum { SECOND = 1000, START_MS = 5000000, SEED = 17 };

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "lockd/core/queue.h"
+#include "lockd/core/base/queue.h"
 #include "paxos/base/rng.h"
 
 enum { COMMANDS = 64, BYTES = 1000, PIECE = 300 };

@@ -5,7 +5,7 @@
 #include "tests/unit/lockd/core/requests.h"
 
 #include "lease/users.h"
-#include "lockd/core/budgets.h"
+#include "lockd/core/access/budgets.h"
 
 enum {
     LOW = PAXOS_MEMORY_LOW,

@@ -3,7 +3,7 @@
  * test_wrapped.c -- a snapshot becomes a valid state of level 3, and then its own rows again.
  */
 #include "lease/loader/wrapper.h"
-#include "lockd/core/wrapped.h"
+#include "lockd/core/replica/wrapped.h"
 #include "paxos/base/hash.h"
 #include "tests/unit/lease/support.h"
 

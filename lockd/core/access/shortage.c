@@ -1,0 +1,305 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * shortage.c -- see shortage.h.
+ */
+#include "lockd/core/access/shortage.h"
+
+#include "lease/znode/znode.h"
+#include "lockd/core/access/access.h"
+#include "lockd/core/access/budgets.h"
+#include "lockd/core/cache/caches.h"
+#include "lockd/core/access/credentials.h"
+#include "lockd/core/access/operators.h"
+#include "lockd/core/requests/reads.h"
+#include "lockd/core/watch/watches.h"
+#include "lockd/core/znode/hooks.h"
+
+#include "paxos/base/min_max.h"
+#include "paxos/base/pure.h"
+
+enum {
+    DISK = PAXOS_DISK_LOW | PAXOS_DISK_CRITICAL,
+    SMALL_USER_MAX = 16 * 1024 * 1024,
+    SMALL_SESSIONS_MAX = 256 * 1024,     /* Sessions of this size never count as the cause. */
+    SMALL_LOCAL_MAX = 2 * 1024 * 1024,   /* The same for watches, caches or connections. */
+    OPERATOR_FREE_MIN = 4 * 1024 * 1024, /* With less free memory, no operator writes either. */
+};
+
+#define TOO_MANY_NODES                                                                         \
+    "replicas have little memory left, and the largest users are refused first: this client's " \
+    "principal, or the owner of the file, is one of them; delete what is not needed, or see "  \
+    "`lockctl health`"
+#define TOO_MANY_SESSIONS                                                                      \
+    "replicas have little memory left, and the sessions and locks of this client's principal " \
+    "use much of it; release locks or close sessions, or see `lockctl health`"
+
+/* ------------------------------------------------------------------- users */
+
+static struct bytes connections_user(const struct service *s)
+{
+    return bytes_of(s->connections.principal, s->connections.principal_size);
+}
+
+static uint64_t zookeeper_bytes(const struct service *s)
+{
+    return SERVES_ZOOKEEPER(s) ? zookeeper_watch_bytes(s) : 0;
+}
+
+/* Of the user's watches, cached names and connections. */
+static uint64_t local_bytes(const struct service *s, struct bytes principal)
+{
+    const struct shares *watches = watches_sizes(s);
+    return (bytes_equal(principal, connections_user(s)) ? s->connections.bytes : 0) +
+           caches_bytes_of(s, principal) +
+           (bytes_equal(principal, ZNODE_PRINCIPAL)
+                ? zookeeper_bytes(s)
+                : share_amount(share_find(watches, &watches->whole, principal)));
+}
+
+uint64_t service_local_bytes(const struct service *s)
+{
+    return watches_sizes(s)->whole.amount + zookeeper_bytes(s) + caches_bytes(s);
+}
+
+struct memory_use service_memory_use(const struct service *s)
+{
+    const struct share *watcher = share_part(&watches_sizes(s)->whole, 0);
+    const struct bytes candidates[] = {lease_largest_user(s->state).principal, connections_user(s),
+                                       watcher != NULL ? share_name(watcher) : ZNODE_PRINCIPAL,
+                                       caches_largest_user(s), ZNODE_PRINCIPAL};
+    struct memory_use use = {
+        .bytes = lease_users_bytes(s->state) + service_local_bytes(s) + s->connections.bytes,
+        .negligible_bytes = s->negligible};
+    for (size_t i = 0; i < sizeof candidates / sizeof *candidates; i++) {
+        const uint64_t bytes =
+            lease_user_of(s->state, candidates[i]).bytes + local_bytes(s, candidates[i]);
+        if (bytes > use.largest_bytes) {
+            use.largest = candidates[i];
+            use.largest_bytes = bytes;
+        }
+    }
+    return use;
+}
+
+/* A user with much of the state still gets as many watches and connections as small users. */
+bool shortage_is_caused_by(const struct service *s, uint64_t bytes)
+{
+    if ((s->shortages & PAXOS_MEMORY_LOW) == 0 || bytes < SMALL_LOCAL_MAX) {
+        return false;
+    }
+    const uint64_t largest = service_memory_use(s).largest_bytes;
+    return bytes >= ((s->shortages & PAXOS_MEMORY_CRITICAL) != 0 ? largest / 16 : largest / 2);
+}
+
+void service_set_reserve(struct service *s, uint64_t bytes)
+{
+    s->negligible = min_of(bytes / 16, SMALL_USER_MAX);
+}
+
+bool service_set_connections(struct service *s, struct bytes principal, uint64_t bytes)
+{
+    s->connections.principal_size = min_of(principal.size, sizeof s->connections.principal);
+    if (principal.size > 0) {
+        memcpy(s->connections.principal, principal.data, s->connections.principal_size);
+    }
+    s->connections.bytes = bytes;
+    return shortage_is_caused_by(s, bytes);
+}
+
+/* The master can refuse the writes of the right user instead, and the cell doesn't wait for a read
+ * replica's memory.  So these two close connections only when little is left. */
+bool service_has_too_many_connections(const struct service *s)
+{
+    if ((s->shortages & PAXOS_MEMORY_LOW) == 0 ||
+        s->connections.bytes < max_of(4 * s->negligible, SMALL_LOCAL_MAX)) {
+        return false;
+    }
+    struct paxos_status status;
+    paxos_status(s->paxos, s->now_ms, &status);
+    const struct memory_use use = service_memory_use(s);
+    return bytes_equal(use.largest, connections_user(s)) &&
+           s->connections.bytes >= use.largest_bytes / 2 &&
+           ((s->shortages & PAXOS_MEMORY_CRITICAL) != 0 || (s->epoch == 0 && !status.read_replica));
+}
+
+struct verdict {
+    unsigned shortages;
+    bool is_alone;           /* There is no other user. */
+    bool is_large;           /* The user is refused for its size. */
+    bool has_large_sessions; /* Its sessions are too large to grow. */
+};
+
+/* Older replicas don't report the last stage. */
+static bool is_exhausted(const struct service *s)
+{
+    return (s->cell_shortages &
+            (s->level >= PAXOS_LEVEL_STEPS ? PAXOS_MEMORY_EXHAUSTED : PAXOS_MEMORY_CRITICAL)) != 0;
+}
+
+/* The master can measure the operators' part of the reserve only in its own memory. */
+static bool has_room_for_operators(const struct service *s)
+{
+    return (s->shortages & PAXOS_MEMORY_LOW) != 0 && s->free_memory >= OPERATOR_FREE_MIN;
+}
+
+/* Could the locks of this large user take the memory in which others may still write?  The port's
+ * locks are ephemeral znodes, which may have some data. */
+static bool crowds_out(const struct service *s, const struct lease_user *user, uint64_t large,
+                       uint64_t small)
+{
+    const bool has_many =
+        bytes_equal(user->principal, ZNODE_PRINCIPAL)
+            ? user->session_bytes + znode_counts(s->state).ephemerals * LEASE_EVENT_CONTENT_MAX >=
+                  max_of(small, SMALL_SESSIONS_MAX)
+            : user->session_bytes >= max_of(large, SMALL_SESSIONS_MAX);
+    return has_many && user->bytes >= large;
+}
+
+static struct verdict judge(const struct service *s, struct bytes principal, bool is_privileged)
+{
+    if ((s->cell_shortages & PAXOS_MEMORY_LOW) == 0) {
+        return (struct verdict){.shortages = s->cell_shortages};
+    }
+    struct lease_user user = lease_user_of(s->state, principal);
+    struct memory_use all = service_memory_use(s);
+    if ((s->shortages & PAXOS_MEMORY_LOW) != 0 && all.largest_bytes >= SMALL_LOCAL_MAX &&
+        local_bytes(s, all.largest) >= all.largest_bytes / 2) {
+        user.bytes += local_bytes(s, principal);
+    } else {
+        all = (struct memory_use){.bytes = lease_users_bytes(s->state),
+                                  .largest_bytes = lease_largest_user(s->state).bytes};
+    }
+    const uint64_t largest = all.largest_bytes;
+    const uint64_t large = largest - largest / 4, small = min_of(largest / 16, SMALL_USER_MAX);
+    const bool is_critical =
+        (s->cell_shortages & PAXOS_MEMORY_CRITICAL) != 0 ||
+        (all.bytes - user.bytes >= small && crowds_out(s, &user, large, small));
+    const bool is_alone = user.bytes == all.bytes;
+    const uint64_t share = is_alone ? large : small;
+    const uint64_t sessions_max = max_of(is_exhausted(s) ? 0 : share, SMALL_SESSIONS_MAX);
+    const uint64_t large_min = max_of(is_critical ? small : large, s->negligible);
+    struct verdict v = {.shortages = s->cell_shortages & DISK,
+                        .is_alone = is_alone,
+                        .is_large = user.bytes >= large_min,
+                        .has_large_sessions = is_critical && user.session_bytes >= sessions_max};
+    const bool has_no_share =
+        is_exhausted(s) || is_alone || bytes_equal(principal, ZNODE_PRINCIPAL);
+    if (v.has_large_sessions || (is_critical && has_no_share && !is_privileged)) {
+        v.shortages |= PAXOS_MEMORY_LOW | PAXOS_MEMORY_CRITICAL;
+    } else if (v.is_large || (is_exhausted(s) && !has_room_for_operators(s))) {
+        v.shortages |= PAXOS_MEMORY_LOW;
+    }
+    return v;
+}
+
+unsigned shortages_of(const struct service *s, struct bytes principal)
+{
+    return judge(s, principal, /* is_privileged= */ false).shortages;
+}
+
+/* Unlike is_operator(), this doesn't hold for every client of a cell without access lists. */
+static bool is_privileged(const struct service *s, const struct wire_request *request)
+{
+    const struct bytes principal = request->caller.principal;
+    return bytes_equal(principal, bytes_of(LEASE_ROOT, strlen(LEASE_ROOT))) ||
+           (request->caller.identified &&
+            (service_lists_operator(s, principal) || is_administrator(s, principal)));
+}
+
+/* ---------------------------------------------------------------- requests */
+
+typedef bool operation_test(const struct service *s, struct bytes principal,
+                            const struct wire_request *operation);
+
+/* Does the test hold for the request, or for an operation of its transaction? */
+static bool any_operation(const struct service *s, const struct wire_request *request,
+                          operation_test *test)
+{
+    if (request->method != OP_NODE_TXN) {
+        return test(s, request->caller.principal, request);
+    }
+    const struct wire_txn *txn = &request->txn;
+    bool found = false;
+    for (uint32_t i = 0; i < txn->then_count && !found; i++) {
+        found = test(s, request->caller.principal, &txn->then[i]);
+    }
+    for (uint32_t i = 0; i < txn->otherwise_count && !found; i++) {
+        found = test(s, request->caller.principal, &txn->otherwise[i]);
+    }
+    return found;
+}
+
+static bool has_right(const struct service *s, struct bytes principal, struct bytes name,
+                      enum lease_right right, struct bytes *ret_path)
+{
+    return name_path(s, name, /* prefix= */ false, ret_path) &&
+           lease_check_right(s->state, *ret_path, principal, right) == LEASE_OK;
+}
+
+/* Content counts for a file's owner, not for its writer. */
+static bool enlarges_large_user(const struct service *s, struct bytes principal,
+                                const struct wire_request *operation)
+{
+    struct bytes path;
+    struct lease_stat stat;
+    struct lease_origin origin;
+    return operation->method == OP_NODE_PUT &&
+           has_right(s, principal, operation->name, LEASE_WRITE, &path) &&
+           lease_get_stat(s->state, path, &stat, &origin) == LEASE_OK &&
+           operation->content.size > stat.size &&
+           (origin.owner.size == 0 || judge(s, origin.owner, /* is_privileged= */ false).is_large);
+}
+
+static bool deletes_or_revokes(const struct service *s, struct bytes principal,
+                               const struct wire_request *operation)
+{
+    struct bytes path;
+    if (operation->method == OP_NODE_DELETE || operation->method == OP_NODE_SET_ACL) {
+        return has_right(s, principal, operation->name,
+                         operation->method == OP_NODE_DELETE ? LEASE_WRITE : LEASE_CHANGE, &path);
+    }
+    return access_may_revoke(s, principal, operation);
+}
+
+/* Each new request of a session stores an outcome, even if it is denied.  So all of them count,
+ * but for those that may free something. */
+static bool enlarges_session(const struct service *s, const struct wire_request *request)
+{
+    struct lease_session session;
+    if (!operation_is(request->method, OP_IS_NUMBERED) || request->method == OP_SESSION_CLOSE ||
+        !lease_session_get(s->state, request->session, &session) ||
+        lease_is_retry(s->state, request->session, request->request)) {
+        return false;
+    }
+    return operation_is(request->method, OP_FREES)
+               ? session.held == 0 && session.waiting == 0 && session.opens == 0
+               : !any_operation(s, request, deletes_or_revokes);
+}
+
+bool shortage_refuses(struct service *s, const struct wire_request *request,
+                      unsigned forbidding)
+{
+    if ((s->cell_shortages & forbidding & DISK) != 0) {
+        reply_to(s, request, SERVICE_LOW_SPACE);
+        return true;
+    }
+    if ((s->cell_shortages & PAXOS_MEMORY_LOW) == 0) {
+        return false;
+    }
+    const bool privileged = is_privileged(s, request);
+    const bool grows = (forbidding & PAXOS_MEMORY_LOW) != 0;
+    const struct verdict v = judge(s, request->caller.principal, privileged);
+    const char *detail = NULL;
+    if (v.has_large_sessions && (forbidding != 0 || enlarges_session(s, request))) {
+        detail = TOO_MANY_SESSIONS;
+    } else if (grows && (request->method == OP_GROUP_ORDER || request->method == OP_ZNODE_ORDER)) {
+        detail = NULL; /* Moves and imports are large, and count for other users. */
+    } else if (grows && (v.is_large ||
+                         (!privileged && any_operation(s, request, enlarges_large_user)))) {
+        detail = v.is_alone ? NULL : TOO_MANY_NODES;
+    } else if ((v.shortages & forbidding) == 0) {
+        return false;
+    }
+    reply_to(s, request, SERVICE_LOW_MEMORY)->detail = detail;
+    return true;
+}

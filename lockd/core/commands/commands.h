@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * commands.h -- commands from their arrival to their outcome.
+ */
+#ifndef LOCKD_CORE_COMMANDS_COMMANDS_H
+#define LOCKD_CORE_COMMANDS_COMMANDS_H
+
+#include "lockd/core/base/core.h"
+#include "lockd/core/base/queue.h"
+
+void commands_request(struct service *s, const struct wire_request *request,
+                      struct bytes path);
+
+/* Does the request exceed the limit of a member? */
+bool commands_too_large(const struct wire_request *request);
+
+/* Builds the command for a request.  The command's strings are borrowed from the request. */
+void commands_make(const struct wire_request *request, struct bytes path,
+                   struct lease_command *ret_command);
+
+/* Queues the command for a request.  A refusal is answered. */
+enum queued commands_queue(struct service *s, const struct wire_request *request,
+                           const struct lease_command *command);
+
+/* Queues a command that no client waits for.  If the command must wait for cache invalidations,
+ * it holds back only later commands with the same key `order`.  The command gets the version that
+ * all members support.  Returns false if it is refused. */
+bool commands_queue_own(struct service *s, const struct lease_command *command, uint64_t order);
+
+/* Queues a command of this client, which gets no reply.  The command may be as large as a log
+ * entry.  It keeps its place among the client's commands, and is dropped only when the mastership
+ * is lost.  Returns false if there is no room now. */
+bool commands_queue_in_order(struct service *s, uint64_t client,
+                             const struct lease_command *command);
+
+/* Appends a command to the queue, which must have room for it.  `pending->size` is the size
+ * of the encoded command. */
+void commands_push(struct service *s, const struct pending *pending,
+                   const struct lease_command *command);
+
+/* Answers a command with its outcome.  The reply is borrowed until the next one. */
+struct service_reply *commands_answer(struct service *s, const struct pending *asker,
+                                      const struct lease_at *at,
+                                      const struct lease_result *result);
+
+/* The next turn also proposes the commands that don't force an entry of their own. */
+void commands_end_delay(struct service *s);
+
+/* Proposes queued commands while the window has room. */
+void commands_propose(struct service *s, uint64_t wall_ms);
+uint64_t commands_wake_ms(const struct service *s);
+
+/* Applies one chosen entry and answers the clients that wait for its commands.  False: the
+ * entry is malformed.  Some of its commands may be applied, so the replica must stop. */
+bool entry_apply(struct service *s, const struct paxos_entry *entry);
+
+/* Call when the mastership is lost.  Refuses all commands that were not proposed yet. */
+void commands_lost(struct service *s);
+
+/* Answers commands with SERVICE_UNKNOWN if they were proposed in a mastership that was lost
+ * too long ago. */
+void commands_give_up(struct service *s);
+
+/* Appends a command that is encoded already. */
+void commands_push_encoded(struct service *s, const struct pending *pending,
+                           const uint8_t *bytes);
+
+/* Queues an encoded command, unless the caches hold or refuse it.  A refusal is not answered.
+ */
+enum queued commands_admit_encoded(struct service *s, struct pending *pending,
+                                   const uint8_t *bytes);
+
+const struct pending_queue *commands_pending(const struct service *s);
+
+/* commands_count() counts all commands whose outcome is unknown, commands_unproposed() only
+ * those that were not proposed yet. */
+uint32_t commands_count(const struct service *s);
+uint32_t commands_unproposed(const struct service *s);
+
+/* How many more commands and bytes the queue can take. */
+uint32_t commands_room(const struct service *s);
+size_t commands_room_bytes(const struct service *s);
+
+void commands_forget(struct service *s);
+
+/* Calls `visit` for each command, with the service as its context. */
+void commands_each(struct service *s, void (*visit)(void *context, struct pending *command));
+void commands_check(const struct service *s);
+void commands_init(struct service *s);
+void commands_free(struct service *s);
+
+#endif

@@ -1,0 +1,229 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * members.c -- operators change the members, or transfer the mastership.
+ *
+ * Paxos accepts one change at a time and returns the number of the resulting configuration.
+ * The operator receives the answer when that configuration is in force.  If the mastership
+ * ends before, this replica can't determine whether the change was chosen.  Then the outcome
+ * is unknown, and the operator must check the list of members.
+ */
+#include "lockd/core/replica/members.h"
+
+#include "lockd/core/commands/commands.h"
+#include "lockd/core/base/core.h"
+#include "lockd/core/access/operators.h"
+#include "lockd/core/requests/reads.h"
+
+#include "paxos/base/pure.h"
+
+/* A change requested by an operator, and the client that waits for it. */
+struct member_change {
+    uint64_t client;
+    uint64_t tag;
+    uint64_t number; /* Of the configuration that results from the change. */
+    uint8_t op;      /* 0: no request is waiting. */
+};
+
+struct members {
+    struct member_change change;
+    struct member_change transfer;
+};
+
+static void refuse(struct service *s, const struct wire_request *request, enum paxos_rc rc)
+{
+    if (rc == PAXOS_NOT_MASTER) {
+        reply_to(s, request, SERVICE_NOT_MASTER);
+    } else {
+        reply_to(s, request, SERVICE_NOT_POSSIBLE)->members_rc = rc;
+    }
+}
+
+static enum paxos_rc change_members(struct service *s, const struct wire_request *request,
+                                    uint64_t *ret_number)
+{
+    struct paxos_change change = {
+        .type = request->method == OP_MEMBER_REMOVE    ? PAXOS_REMOVE
+                : request->method == OP_MEMBER_PROMOTE ? PAXOS_PROMOTE
+                : request->read_replica            ? PAXOS_ADD_READ_REPLICA
+                                                   : PAXOS_ADD,
+        .id = (paxos_id)request->replica,
+    };
+    assert(request->address.size < PAXOS_ADDRESS_MAX);
+    if (request->address.size > 0) {
+        memcpy(change.address, request->address.data, request->address.size);
+    }
+    return paxos_change_members(s->paxos, s->now_ms, &change, ret_number);
+}
+
+void members_request(struct service *s, const struct wire_request *request)
+{
+    if (!operators_admit_at_master(s, request)) {
+        return;
+    }
+    const bool transfers = request->method == OP_CELL_TRANSFER;
+    struct member_change *waiting = transfers ? &s->members->transfer : &s->members->change;
+    struct member_change accepted = {
+        .client = request->caller.client, .tag = request->caller.tag,
+        .op = (uint8_t)request->method};
+    if (waiting->op != 0) {
+        refuse(s, request, PAXOS_CHANGING);
+        return;
+    }
+    if (request->method == OP_MEMBER_PROMOTE && request->read_replica) {
+        reply_to(s, request, SERVICE_NOT_POSSIBLE)->detail =
+            "it has a read-only certificate; first run lockctl setup --promote HOST and deliver "
+            "its folder, or give it one from lockctl cert replica; it reconnects within seconds";
+        return;
+    }
+    if (transfers && request->replica == s->config.paxos.self) {
+        reply_to(s, request, SERVICE_DONE);
+        return;
+    }
+    const enum paxos_rc rc = transfers
+                                 ? paxos_transfer(s->paxos, s->now_ms, (paxos_id)request->replica)
+                                 : change_members(s, request, &accepted.number);
+    if (rc == PAXOS_IS_MASTER) {
+        /* A master can't remove itself.  The operator must ask the next master. */
+        refuse(s, request,
+               paxos_transfer(s->paxos, s->now_ms, 0) == PAXOS_OK ? PAXOS_NOT_MASTER
+                                                                  : PAXOS_NO_SUCCESSOR);
+        service_update_mastership(s);
+        return;
+    }
+    if (rc != PAXOS_OK) {
+        refuse(s, request, rc);
+        return;
+    }
+    *waiting = accepted;
+    /* If no slot was open, paxos has already handed the mastership over. */
+    service_update_mastership(s);
+}
+
+void members_configure(struct service *s, const struct wire_request *request)
+{
+    if (!operators_admit_at_master(s, request)) {
+        return;
+    }
+    if (s->level < PAXOS_LEVEL_SETTINGS) {
+        refuse(s, request, PAXOS_OLD_LEVEL);
+    } else {
+        struct bytes path = bytes_of(NULL, 0); /* Of the directory whose quota is set. */
+        if (request->name.size > 0 &&
+            !name_path(s, request->name, /* prefix= */ false, &path)) {
+            reply_to(s, request, SERVICE_BAD_NAME);
+            return;
+        }
+        commands_request(s, request, path);
+    }
+}
+
+static void answer(struct service *s, struct member_change *waiting,
+                   enum service_outcome outcome)
+{
+    if (waiting->op != 0) {
+        struct service_reply *reply =
+            reply_add(s, waiting->client, waiting->tag, waiting->op, outcome);
+        reply->members_number = waiting->number;
+        reply->epoch = lease_position(s->state).epoch;
+    }
+    *waiting = (struct member_change){0};
+}
+
+void members_changed(struct service *s, const struct paxos_status *status, enum paxos_end end)
+{
+    if (s->members->change.op != 0 &&
+        (status->members->number >= s->members->change.number || end == PAXOS_END_REMOVED)) {
+        answer(s, &s->members->change, SERVICE_DONE);
+    }
+}
+
+void members_lost(struct service *s)
+{
+    answer(s, &s->members->change, SERVICE_UNKNOWN);
+    answer(s, &s->members->transfer, SERVICE_DONE); /* Whichever replica is master next. */
+}
+
+void members_forget(struct service *s)
+{
+    if (s->members->change.op != 0 && has_disconnected(s, s->members->change.client)) {
+        s->members->change = (struct member_change){0};
+    }
+    if (s->members->transfer.op != 0 && has_disconnected(s, s->members->transfer.client)) {
+        s->members->transfer = (struct member_change){0};
+    }
+}
+
+/* -------------------------------------------------------------------- health */
+
+static bool has_vote(const struct paxos_members *members, paxos_id id)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (members->member[i].id == id) {
+            return !members->member[i].learner;
+        }
+    }
+    return false;
+}
+
+static bool is_in_contact(const struct service *s, uint64_t now_ms,
+                          const struct paxos_peer_status *peer)
+{
+    return peer->received_ms != 0 && now_ms <= peer->received_ms + s->config.paxos.lease_ms;
+}
+
+/* How many voters have not reported this shortage? */
+static uint32_t voters_without(const struct paxos_status *status, unsigned shortage)
+{
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < status->members->count; i++) {
+        voters += !status->members->member[i].learner;
+    }
+    for (uint32_t i = 0; i < status->peers_count; i++) {
+        voters -= (status->peers[i].shortages & shortage) != 0 &&
+                  has_vote(status->members, status->peers[i].id);
+    }
+    return voters;
+}
+
+unsigned members_shortages(const struct service *s, const struct paxos_status *status)
+{
+    unsigned shortages = s->shortages;
+    if (status->role != PAXOS_MASTER) {
+        return shortages;
+    }
+    for (unsigned disk = PAXOS_DISK_LOW; disk <= PAXOS_DISK_CRITICAL; disk *= 2) {
+        shortages |= voters_without(status, disk) < status->quorum ? disk : 0;
+    }
+    for (uint32_t i = 0; i < status->peers_count; i++) {
+        const struct paxos_peer_status *peer = &status->peers[i];
+        if (has_vote(status->members, peer->id) && is_in_contact(s, s->now_ms, peer)) {
+            shortages |= peer->shortages & ~(unsigned)(PAXOS_DISK_LOW | PAXOS_DISK_CRITICAL);
+        }
+    }
+    return shortages;
+}
+
+uint32_t members_survives(const struct service *s, uint64_t now_ms,
+                          const struct paxos_status *status)
+{
+    if (status->role != PAXOS_MASTER) {
+        return 0;
+    }
+    /* Voters that were in contact within a master's lease, this replica included. */
+    uint32_t responsive = 1;
+    for (uint32_t i = 0; i < status->peers_count; i++) {
+        responsive += is_in_contact(s, now_ms, &status->peers[i]) &&
+                      has_vote(status->members, status->peers[i].id);
+    }
+    return responsive > status->quorum ? responsive - status->quorum : 0;
+}
+
+void members_init(struct service *s)
+{
+    s->members = module_new(s, sizeof *s->members);
+}
+
+void members_free(struct service *s)
+{
+    module_free(s, s->members, sizeof *s->members);
+}
