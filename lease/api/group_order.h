@@ -598,6 +598,13 @@ static inline bool group_order_decode(struct bytes bytes, struct group_order *re
            raw.data.size <= (step == GROUP_COPY_ACLS ? GROUP_ACLS_DATA_MAX : GROUP_PIECE_MAX);
 }
 
+/* Returns the step (the kind) of an encoded order, or 0 if it is malformed. */
+static inline enum group_step group_order_step(struct bytes encoded)
+{
+    struct group_order order;
+    return group_order_decode(encoded, &order) ? order.step : (enum group_step)0;
+}
+
 static inline void group_migration_encode(const struct group_migration *m, struct writer *w)
 {
     write_u8(w, (uint8_t)m->phase);

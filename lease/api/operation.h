@@ -28,9 +28,12 @@ enum operation_trait {
     OP_FREES = 2048,     /* May free what others wait for, so it is never refused for load. */
     OP_IS_LARGE = 4096,  /* The reply can be much larger than the request. */
     OP_NEEDS_RESERVE = 8192, /* Needs little space: refused only when that is critical. */
+    OP_IS_EXTENSION = 16384, /* Only for groups or znodes; see lockd/core/extensions.c. */
 
     OP_WRITES = OP_IS_COMMAND | OP_IS_NUMBERED | OP_NAMES_NODE,
     OP_OF_SESSION = OP_IS_COMMAND | OP_IS_NUMBERED | OP_IS_OWNED,
+    OP_ORDERS = OP_IS_COMMAND | OP_IS_EXTENSION,
+    OP_QUERIES = OP_IS_READ | OP_IS_LARGE | OP_IS_EXTENSION,
 };
 
 /* Operation, method in JSON, command in the log (of enum lease_command_type), traits. */
@@ -72,16 +75,16 @@ enum operation_trait {
     X(OP_NODE_TXN, "node.txn", LEASE_CMD_TXN,                                                  \
       OP_IS_COMMAND | OP_IS_NUMBERED | OP_MAY_GROW | OP_IS_LARGE)                              \
     X(OP_SESSION_BIND, "session.bind", LEASE_CMD_BIND, OP_OF_SESSION | OP_FREES)               \
-    X(OP_GROUP_TAKE, "group.take", LEASE_CMD_GROUP, OP_IS_COMMAND | OP_FREES)                  \
-    X(OP_GROUP_ORDER, "group.order", LEASE_CMD_GROUP, OP_IS_COMMAND | OP_FREES)                \
-    X(OP_GROUP_QUERY, "group.query", 0, OP_IS_READ | OP_IS_LARGE)                              \
+    X(OP_GROUP_TAKE, "group.take", LEASE_CMD_GROUP, OP_ORDERS | OP_FREES)                      \
+    X(OP_GROUP_ORDER, "group.order", LEASE_CMD_GROUP, OP_ORDERS | OP_FREES)                    \
+    X(OP_GROUP_QUERY, "group.query", 0, OP_QUERIES)                                            \
     X(OP_GROUP_RELAY, "group.relay", 0, 0)                                                     \
     X(OP_SESSION_LIST, "session.list", 0, OP_IS_READ | OP_IS_LARGE)                            \
     X(OP_SESSION_END, "session.end", LEASE_CMD_SESSION_END, OP_IS_COMMAND | OP_FREES)          \
     X(OP_CLIENT_FORWARD, "client.forward", 0, OP_IS_ADMIN)                                     \
     X(OP_MEMBER_PROMOTE, "member.promote", 0, OP_IS_ADMIN)                                     \
-    X(OP_ZNODE_ORDER, "znode.order", LEASE_CMD_ZNODE, OP_IS_COMMAND)                           \
-    X(OP_ZNODE_QUERY, "znode.query", 0, OP_IS_READ | OP_IS_LARGE)
+    X(OP_ZNODE_ORDER, "znode.order", LEASE_CMD_ZNODE, OP_ORDERS)                               \
+    X(OP_ZNODE_QUERY, "znode.query", 0, OP_QUERIES)
 
 enum operation {
     OP_NONE,

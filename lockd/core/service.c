@@ -7,36 +7,31 @@
  * their replies borrow from the state.  The output of paxos is borrowed until paxos_advance().
  * Work that results from it is left for the next turn, which `more` requests.
  */
-#include "lockd/core/access/access.h"
-#include "lockd/core/commands/backlog.h"
-#include "lockd/core/cache/caches.h"
-#include "lockd/core/commands/commands.h"
-#include "lockd/core/base/core.h"
 #include "lockd/core/access/credentials.h"
 #include "lockd/core/access/first_admin.h"
-#include "lockd/core/group/gate.h"
-#include "lockd/core/group/group.h"
-#include "lockd/core/sessions/locks.h"
-#include "lockd/core/group/map_check.h"
+#include "lockd/core/apply.h"
+#include "lockd/core/base/core.h"
+#include "lockd/core/base/hooks.h"
+#include "lockd/core/base/resumption.h"
+#include "lockd/core/cache/caches.h"
+#include "lockd/core/commands/backlog.h"
+#include "lockd/core/commands/commands.h"
+#include "lockd/core/commands/due.h"
+#include "lockd/core/extensions.h"
 #include "lockd/core/replica/members.h"
-#include "lockd/core/access/operators.h"
 #include "lockd/core/replica/orphan.h"
-#include "lockd/core/sessions/ownership.h"
-#include "lockd/core/reports/overview.h"
 #include "lockd/core/replica/pace.h"
+#include "lockd/core/replica/snapshots.h"
+#include "lockd/core/replica/tables.h"
+#include "lockd/core/reports/overview.h"
 #include "lockd/core/requests/read_levels.h"
 #include "lockd/core/requests/reads.h"
-#include "lockd/core/base/resumption.h"
+#include "lockd/core/sessions/locks.h"
+#include "lockd/core/sessions/ownership.h"
 #include "lockd/core/sessions/sessions.h"
-#include "lockd/core/replica/snapshots.h"
-#include "lockd/core/twophase/twophase.h"
-#include "lockd/core/commands/stretch.h"
-#include "lockd/core/replica/tables.h"
-#include "lockd/core/requests/txn.h"
 #include "lockd/core/sessions/waiting.h"
+#include "lockd/core/shutdown.h"
 #include "lockd/core/watch/watches.h"
-#include "lockd/core/znode/hooks.h"
-#include "lockd/core/znode/orders.h"
 
 #include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
@@ -73,45 +68,32 @@ void service_update_mastership(struct service *s)
     const uint64_t epoch = status.serving ? status.epoch : 0;
     const uint64_t old_epoch = s->epoch;
     s->epoch = epoch;
-    gate_update(s);
+    extensions_stepped(s);
     if (epoch == old_epoch) {
         return;
     }
     if (old_epoch != 0) {
         s->was_master = true;
-        if (SERVES_ZOOKEEPER(s)) {
-            zookeeper_lost(s);
-        }
+        extensions_losing(s);
         backlog_lost(s);
         commands_lost(s);
-        reads_lost(s);
+        read_queue_lost(s);
         sessions_lost(s);
         watchers_lost(s);
         caches_lost(s);
         members_lost(s);
-        twophase_lost(s);
+        extensions_lost(s);
     }
     if (epoch != 0) {
         ownership_begin(s);
         sessions_begin(s);
-        orders_begin(s);
         watches_begin(s);
         caches_begin(s);
-        twophase_begin(s);
-        if (SERVES_ZOOKEEPER(s)) {
-            zookeeper_begin(s);
-        }
+        extensions_begin(s);
     }
 }
 
 /* ------------------------------------------------------------------- events */
-
-void service_set_time(struct service *s, uint64_t now_ms)
-{
-    assert(s->paxos != NULL && !s->turned);
-    assert(now_ms >= s->now_ms);
-    s->now_ms = now_ms;
-}
 
 enum paxos_drop service_step(struct service *s, const struct paxos_event *event)
 {
@@ -160,142 +142,7 @@ void service_set_free(struct service *s, enum paxos_shortage of, uint64_t free_b
     *(of == PAXOS_MEMORY_LOW ? &s->free_memory : &s->free_disk) = max_of(free_bytes, 1);
 }
 
-/* Does the request name a node?  For some operations the name is optional. */
-static bool is_named(const struct wire_request *request)
-{
-    return operation_is(request->method, OP_NAMES_NODE) || request->name.size > 0;
-}
-
-/* Refuses what no state could accept.  There is no session 0.  Request ids begin at 1, so
- * request 0 counts as acknowledged.  Closing a node requires its instance. */
-static enum lease_rc check_write(const struct wire_request *request)
-{
-    if (request->session == 0 && operation_is(request->method, OP_IS_OWNED)) {
-        return LEASE_NO_SESSION;
-    }
-    if (request->session != 0 && request->request == 0) {
-        return LEASE_ACKNOWLEDGED;
-    }
-    return request->method == OP_NODE_CLOSE && request->if_instance == LEASE_ANY
-               ? LEASE_STALE_INSTANCE
-               : LEASE_OK;
-}
-
-static void request_write(struct service *s, const struct wire_request *request,
-                          struct bytes path)
-{
-    const enum lease_rc rc = check_write(request);
-    if (rc != LEASE_OK) {
-        refuse_request(s, request, rc);
-    } else if (s->interrupted.count > 0 && !resumption_admits(s, request)) {
-        reply_to(s, request, SERVICE_NOT_MASTER);
-    } else {
-        commands_request(s, request, path);
-    }
-}
-
-/* Takes all requests but reads of nodes and locks, and numbered commands. */
-static void request_other(struct service *s, uint64_t now_ms,
-                          const struct wire_request *request)
-{
-    switch ((int)request->method) {
-    case OP_CELL_STATUS:
-        reply_to(s, request, SERVICE_DONE);
-        s->status_asked = true;
-        return;
-    case OP_CELL_OVERVIEW:
-        overview_request(s, request);
-        return;
-    case OP_SESSION_OPEN:
-        commands_request(s, request, bytes_of(NULL, 0));
-        return;
-    case OP_CELL_CONFIGURE:
-        members_configure(s, request);
-        return;
-    case OP_SESSION_END:
-        if (operators_admit_at_master(s, request)) {
-            commands_request(s, request, bytes_of(NULL, 0));
-        }
-        return;
-    case OP_GROUP_TAKE:
-    case OP_GROUP_ORDER:
-    case OP_GROUP_QUERY:
-        orders_request(s, request);
-        return;
-    case OP_ZNODE_ORDER:
-    case OP_ZNODE_QUERY:
-        znode_orders_request(s, request);
-        return;
-    case OP_SESSION_KEEPALIVE:
-    case OP_CACHE_BEGIN:
-        keepalive_request(s, now_ms, request);
-        return;
-    case OP_CACHE_ACK:
-        cache_acknowledged(s, request);
-        return;
-    case OP_WATCH_ADD:
-        watch_request(s, now_ms, request);
-        return;
-    case OP_WATCH_REMOVE:
-        unwatch_request(s, request);
-        return;
-    case OP_CELL_BACKUP:
-        backup_request(s, request);
-        return;
-    case OP_GROUP_RELAY:     /* Is answered at once: see service_relayed(). */
-    case OP_CLIENT_IDENTIFY: /* Concerns the connection: see service_identify(). */
-    case OP_CLIENT_FORWARD:  /* Concerns the connection: see forward.h. */
-        refuse_request(s, request, LEASE_DENIED);
-        return;
-    default:
-        assert(operation_is(request->method, OP_IS_ADMIN));
-        members_request(s, request);
-        return;
-    }
-}
-
-void service_request(struct service *s, uint64_t now_ms, const struct wire_request *request)
-{
-    service_set_time(s, now_ms);
-    if ((s->awaits_lists && request->method != OP_CELL_STATUS) ||
-        (s->in_group && gate_refuses(s, request))) {
-        reply_to(s, request, SERVICE_NOT_MASTER);
-        return;
-    }
-    struct bytes path = bytes_of(NULL, 0);
-    if (is_named(request) && !name_path(s, request->name, request->sequential, &path)) {
-        name_refuse(s, request, request->name, /* quote= */ false);
-        return;
-    }
-    if (operation_is(request->method, OP_IS_NUMBERED)) {
-        request_write(s, request, path);
-    } else if (operation_is(request->method, OP_HAS_LEVEL) &&
-               request->level != WIRE_LINEARIZABLE) {
-        level_request(s, now_ms, request, path);
-    } else if (operation_is(request->method, OP_IS_READ) && request->method != OP_GROUP_QUERY &&
-               request->method != OP_ZNODE_QUERY) {
-        read_request(s, now_ms, request, path);
-    } else {
-        request_other(s, now_ms, request);
-    }
-}
-
 /* ------------------------------------------------------ disconnected clients */
-
-bool has_disconnected(const struct service *s, uint64_t client)
-{
-    uint32_t low = 0;
-    uint32_t high = s->forgotten_count;
-    while (low < high) {
-        const uint32_t middle = low + (high - low) / 2;
-        if (s->forgotten[middle] < client) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low < s->forgotten_count && s->forgotten[low] == client;
-}
 
 static void forget_replies(struct service *s)
 {
@@ -317,24 +164,21 @@ static void forget_all(struct service *s)
     }
     commands_forget(s);
     backlog_forget(s);
-    reads_forget(s);
+    read_queue_forget(s);
     keepalives_forget(s);
     levels_forget(s);
     intents_forget(s);
     members_forget(s);
     backups_forget(s);
     overviews_forget(s);
-    twophase_forget(s);
     refusals_forget(s);
     for (uint32_t i = 0; i < s->forgotten_count; i++) {
         caches_forget(s, s->forgotten[i]);
         resumption_forget(s, s->forgotten[i]);
         waiting_forget(s, s->forgotten[i]);
         watches_forget(s, s->forgotten[i]);
-        if (SERVES_ZOOKEEPER(s)) {
-            zookeeper_forget(s, s->forgotten[i]);
-        }
     }
+    extensions_forget(s);
     if (!s->turned) { /* Otherwise the caller borrows the output. */
         forget_replies(s);
         events_forget(s);
@@ -351,10 +195,23 @@ void service_heard(struct service *s, uint64_t heard_ms)
 void service_paused(struct service *s, uint64_t now_ms)
 {
     service_set_time(s, now_ms);
-    levels_paused(s);
-    if (SERVES_ZOOKEEPER(s)) {
-        zookeeper_paused(s);
+    s->paused_ms = now_ms;
+    extensions_paused(s);
+}
+
+void service_slow(struct service *s, uint64_t client, bool slow)
+{
+    if (!extensions_set_slow(s, client, slow)) {
+        watches_set_slow(s, client, slow);
     }
+}
+
+void hook_keep_principals(struct service *s)
+{
+    reads_keep_principals(s);
+    levels_keep_principals(s);
+    watches_keep_principals(s);
+    extensions_keep_principals(s);
 }
 
 bool service_has_lease(const struct service *s, uint64_t now_ms)
@@ -398,9 +255,10 @@ void service_check(const struct service *s)
     lease_check(s->state);
     commands_check(s);
     backlog_check(s);
-    reads_check(s);
+    read_queue_check(s);
     levels_check(s);
     sessions_check(s);
+    due_check(s);
     waiting_check(s);
     watchers_check(s);
     caches_check(s);
@@ -437,8 +295,9 @@ static void answer_status(struct service *s)
 /* All that the turn must store, as one transaction; NULL: nothing. */
 static const struct store_batch *fill_batch(struct service *s, const struct paxos_ready *ready)
 {
+    const bool is_last = is_handed_over(s) && !s->final_set;
     const struct store_set *set =
-        tables_due(s) ? tables_take_set(s, tail_trim(s, ready->trim)) : NULL;
+        tables_due(s, is_last) ? tables_take_set(s, tail_trim(s, ready->trim)) : NULL;
     if (is_handed_over(s) && tables_current(s)) {
         s->final_set = true;
     }
@@ -484,17 +343,11 @@ static uint64_t wake_at(const struct service *s)
     at_ms = min_of(at_ms, shutdown_wake_ms(s));
     at_ms = min_of(at_ms, commands_wake_ms(s));
     at_ms = min_of(at_ms, backlog_wake_ms(s));
-    at_ms = min_of(at_ms, sessions_wake_ms(s));
+    at_ms = min_of(at_ms, due_wake_ms(s));
     at_ms = min_of(at_ms, events_wake_ms(s));
     at_ms = min_of(at_ms, caches_wake_ms(s));
     at_ms = min_of(at_ms, levels_wake_ms(s));
-    if (s->in_group) {
-        at_ms = min_of(at_ms, min_of(twophase_wake_ms(s), map_check_wake_ms(s)));
-        at_ms = min_of(at_ms, gate_wake_ms(s));
-    }
-    if (SERVES_ZOOKEEPER(s)) {
-        at_ms = min_of(at_ms, zookeeper_wake_ms(s));
-    }
+    at_ms = min_of(at_ms, extensions_wake_ms(s));
     /* An earlier time than now would make the next turn count as late. */
     return at_ms > s->now_ms ? at_ms : s->now_ms;
 }
@@ -513,20 +366,14 @@ static void propose(struct service *s, uint64_t wall_ms)
     if (s->awaits_lists) {
         first_admin_propose(s, wall_ms);
     }
-    sessions_add_away(s, late_ms(s));
-    if (s->in_group) {
-        twophase_tick(s);
-        gate_tick(s);
-    }
-    if (SERVES_ZOOKEEPER(s)) {
-        zookeeper_propose(s);
-    }
+    due_add_away(s, late_ms(s));
+    extensions_propose(s);
     cache_release(s);
     backlog_release(s);
-    sessions_propose(s, wall_ms);
+    due_propose(s, wall_ms);
     commands_propose(s, wall_ms);
-    sessions_ask_keeper(s);
-    sessions_propose(s, wall_ms);
+    due_ask_keeper(s);
+    due_propose(s, wall_ms);
     caches_notify(s);
 }
 
@@ -550,7 +397,7 @@ const struct service_output *service_turn(struct service *s, uint64_t now_ms, ui
 
     const struct paxos_ready *ready = paxos_ready(s->paxos);
     s->paxos_wake_ms = ready->wake_at_ms;
-    pace_apply(s, ready);
+    pace_apply(s, ready, entry_apply);
     pieces_for_peers(s, ready);
     const struct paxos_members *members = new_members(s, ready->end);
     commands_give_up(s);
@@ -559,7 +406,7 @@ const struct service_output *service_turn(struct service *s, uint64_t now_ms, ui
     const uint64_t round = watches_answer(s, pace_confirmed(s));
     bool reads_left = !reads_answer(s, round) || round < pace_confirmed(s);
     reads_left |= !levels_answer(s, round);
-    reads_left |= s->in_group && !parked_answer(s);
+    reads_left |= !extensions_answer_reads(s);
     answer_status(s);
     const bool overviews_left = !overviews_answer(s);
     locks_report_delays(s);
@@ -580,6 +427,8 @@ const struct service_output *service_turn(struct service *s, uint64_t now_ms, ui
         .end = ready->end,
         .replies = s->replies,
         .replies_count = s->replies_count,
+        .held = s->held,
+        .held_count = s->held_count,
         .notes = ready->notes,
         .notes_count = ready->notes_count,
         .group = s->group_name,
@@ -588,17 +437,9 @@ const struct service_output *service_turn(struct service *s, uint64_t now_ms, ui
     s->output.more |= keepalives_left || ended_left || pace_wants_turn(s);
     s->output.parts = snapshots_wanted(s, &s->output.parts_count);
     s->output.events = events_of_turn(s, &s->output.events_count);
-    s->output.held = caches_held_in_turn(s, &s->output.held_count);
     s->output.ownership = ownership_of_turn(s, &s->output.ownership_count);
     s->output.revoked = credentials_revoked(s, &s->output.revoked_count);
-    if (s->in_group) {
-        s->output.relays = twophase_relays(s, &s->output.relays_count);
-        s->output.reads_maps = map_check_tick(s);
-        s->output.more = s->output.more || twophase_may_begin(s, ready);
-    }
-    if (SERVES_ZOOKEEPER(s)) {
-        zookeeper_answer(s, ready->confirmed, &s->output);
-    }
+    extensions_fill_output(s, ready, &s->output);
     s->wake_at_ms = wake_at(s);
     s->output.wake_at_ms = s->wake_at_ms;
     s->turned = true;
@@ -609,20 +450,16 @@ void service_advance(struct service *s)
 {
     assert(s->turned);
     s->turned = false;
-    s->replies_count = 0;
+    replies_recycle(s);
     ownership_recycle(s);
     credentials_recycle(s);
     reads_recycle(s);
     locks_recycle(s);
-    twophase_recycle(s);
-    kept_recycle(s);
     events_recycle(s);
     waiting_recycle(s);
     caches_recycle(s);
     snapshots_recycle(s);
-    if (SERVES_ZOOKEEPER(s)) {
-        zookeeper_recycle(s);
-    }
+    extensions_recycle(s);
     paxos_advance(s->paxos);
     if (s->check_slot != 0) {
         paxos_checked(s->paxos, s->check_slot, s->check_digest);

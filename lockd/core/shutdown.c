@@ -5,14 +5,17 @@
  * Paxos first waits until all proposed slots are chosen.  Then it hands the mastership over by
  * itself.
  */
-#include "lockd/core/commands/backlog.h"
-#include "lockd/core/cache/caches.h"
-#include "lockd/core/commands/commands.h"
+#include "lockd/core/shutdown.h"
+
 #include "lockd/core/base/core.h"
+#include "lockd/core/base/hooks.h"
+#include "lockd/core/cache/caches.h"
+#include "lockd/core/commands/backlog.h"
+#include "lockd/core/commands/commands.h"
+#include "lockd/core/extensions.h"
+#include "lockd/core/replica/tables.h"
 #include "lockd/core/requests/reads.h"
 #include "lockd/core/sessions/sessions.h"
-#include "lockd/core/replica/tables.h"
-#include "lockd/core/twophase/twophase.h"
 #include "lockd/core/sessions/waiting.h"
 #include "lockd/core/watch/watches.h"
 
@@ -46,7 +49,7 @@ static uint64_t release_at_ms(const struct service *s)
 {
     const bool drained = commands_unproposed(s) == 0 && backlog_count(s) == 0 &&
                          caches_held(s) == 0 && !reads_wait(s) && !keepalives_wait(s) &&
-                         !watches_wait(s) && !twophase_has_waiters(s);
+                         !watches_wait(s) && !extensions_have_waiters(s);
     return s->epoch == 0 || drained ? s->now_ms : s->release_by_ms;
 }
 

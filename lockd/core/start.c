@@ -6,34 +6,32 @@
  * memory on a page only when it is first written, so unused queues cost nothing.
  */
 #include "lockd/core/access/access.h"
-#include "lockd/core/commands/backlog.h"
 #include "lockd/core/access/budgets.h"
-#include "lockd/core/cache/caches.h"
-#include "lockd/core/commands/commands.h"
-#include "lockd/core/base/core.h"
 #include "lockd/core/access/credentials.h"
 #include "lockd/core/access/first_admin.h"
-#include "lockd/core/group/gate.h"
-#include "lockd/core/group/group.h"
-#include "lockd/core/sessions/locks.h"
-#include "lockd/core/group/map_check.h"
+#include "lockd/core/apply.h"
+#include "lockd/core/base/core.h"
+#include "lockd/core/base/resumption.h"
+#include "lockd/core/cache/caches.h"
+#include "lockd/core/commands/backlog.h"
+#include "lockd/core/commands/commands.h"
+#include "lockd/core/commands/due.h"
+#include "lockd/core/commands/stretch.h"
+#include "lockd/core/extensions.h"
 #include "lockd/core/replica/members.h"
 #include "lockd/core/replica/orphan.h"
-#include "lockd/core/sessions/ownership.h"
-#include "lockd/core/reports/overview.h"
 #include "lockd/core/replica/pace.h"
+#include "lockd/core/replica/snapshots.h"
+#include "lockd/core/replica/tables.h"
+#include "lockd/core/reports/overview.h"
+#include "lockd/core/requests/encode.h"
 #include "lockd/core/requests/read_levels.h"
 #include "lockd/core/requests/reads.h"
-#include "lockd/core/base/resumption.h"
+#include "lockd/core/sessions/locks.h"
+#include "lockd/core/sessions/ownership.h"
 #include "lockd/core/sessions/sessions.h"
-#include "lockd/core/replica/snapshots.h"
-#include "lockd/core/twophase/twophase.h"
-#include "lockd/core/commands/stretch.h"
-#include "lockd/core/replica/tables.h"
-#include "lockd/core/requests/txn.h"
 #include "lockd/core/sessions/waiting.h"
 #include "lockd/core/watch/watches.h"
-#include "lockd/core/znode/hooks.h"
 
 #include "paxos/base/pure.h"
 
@@ -41,11 +39,11 @@
 
 /* In the order in which service_new() creates them. */
 static void (*const inits[])(struct service *s) = {
-    access_init,   commands_init, reads_init,   levels_init,    locks_init,
-    stretch_init,  sessions_init, waiting_init, members_init,   snapshots_init,
-    tables_init,   watchers_init, caches_init,  ownership_init, credentials_init,
-    overview_init, group_init,    orders_init,  twophase_init,  backlog_init,
-    map_check_init, gate_init, pace_init, budgets_init, orphan_init,
+    access_init,     commands_init, read_queue_init, reads_init,     levels_init,
+    locks_init,      stretch_init,  due_init,        sessions_init,  waiting_init,
+    members_init,    snapshots_init, tables_init,    watchers_init,  caches_init,
+    ownership_init,  credentials_init, overview_init, backlog_init,  pace_init,
+    budgets_init,    orphan_init,   extensions_init,
 };
 
 struct service *service_new(const struct service_config *config,
@@ -73,9 +71,6 @@ struct service *service_new(const struct service_config *config,
     for (size_t i = 0; i < sizeof inits / sizeof inits[0]; i++) {
         inits[i](s);
     }
-    if (SERVES_ZOOKEEPER(s)) {
-        zookeeper_init(s);
-    }
     s->state = lease_new(allocator, &config->limits);
     s->paxos_block = table_new(s, paxos_size(&config->paxos), 1);
     return s;
@@ -86,18 +81,11 @@ void service_free(struct service *s)
     if (s == NULL) {
         return;
     }
-    if (SERVES_ZOOKEEPER(s)) {
-        zookeeper_free(s);
-    }
+    extensions_free(s);
     orphan_free(s);
     budgets_free(s);
     backlog_free(s);
-    twophase_free(s);
-    txn_free(s);
-    map_check_free(s);
-    gate_free(s);
-    orders_free(s);
-    group_destroy(s);
+    encode_free(s);
     overview_free(s);
     credentials_free(s);
     ownership_free(s);
@@ -117,12 +105,13 @@ void service_free(struct service *s)
     locks_free(s);
     stretch_free(s);
     sessions_free(s);
+    due_free(s);
     members_free(s);
     tables_free(s);
     pace_free(s);
-    refusals_free(s);
+    read_queue_free(s);
     resumption_free(s);
-    table_free(s, s->replies, s->replies_capacity, sizeof *s->replies);
+    replies_free(s);
     s->allocator.release(s->allocator.context, s, sizeof *s);
 }
 
@@ -142,7 +131,7 @@ bool service_loaded(struct service *s, uint64_t applied_slot, uint32_t applied_p
         return false;
     }
     tables_loaded(s, applied_slot);
-    group_refresh(s);
+    extensions_loaded(s);
     return true;
 }
 

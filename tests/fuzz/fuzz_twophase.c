@@ -184,8 +184,8 @@ static void send_txn(struct scene *s)
         operations[i] = pick_write(s);
     }
     struct wire_request request = request_of(OP_NODE_TXN);
-    request.txn = txn;
     txn.coordinating_name = word(pick(s->input, 4) == 3 ? "" : "/ls/g/a");
+    request.txn = txn;
     submit_in_session(s, request, pick(s->input, SESSIONS + 1));
 }
 

@@ -13,12 +13,10 @@
 #include "lockd/core/access/access.h"
 
 #include "lease/acl_list.h"
-#include "lockd/core/base/core.h"
 #include "lockd/core/access/operators.h"
-#include "lockd/core/requests/read_levels.h"
-#include "lockd/core/requests/reads.h"
-#include "lockd/core/twophase/twophase.h"
-#include "lockd/core/watch/watches.h"
+#include "lockd/core/base/core.h"
+#include "lockd/core/base/hooks.h"
+#include "lockd/core/base/names.h"
 
 #include "paxos/base/hash.h"
 #include "paxos/base/pure.h"
@@ -97,10 +95,7 @@ void access_keep(struct service *s, uint32_t principal)
 static void sweep(struct service *s)
 {
     struct access *all = s->access;
-    reads_keep_principals(s);
-    levels_keep_principals(s);
-    parked_keep_principals(s);
-    watches_keep_principals(s);
+    hook_keep_principals(s);
     for (uint32_t i = 0; i < all->count; i++) {
         struct principal *p = all->principals[i];
         if (p != NULL && !p->used) {

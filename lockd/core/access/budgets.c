@@ -9,20 +9,14 @@
 
 #include "lease/session_shares.h"
 #include "lease/znode/znode.h"
-#include "lockd/core/commands/commands.h"
-#include "lockd/core/base/core.h"
-#include "lockd/core/base/exceeded.h"
 #include "lockd/core/access/operators.h"
-#include "lockd/core/watch/watches.h"
-#include "lockd/core/znode/hooks.h"
+#include "lockd/core/base/core.h"
 
 #include "paxos/base/pure.h"
 
 enum {
     /* A principal without any right may have the free sessions divided by this. */
     NO_RIGHT_DIVISOR = 16,
-    NO_RIGHT_NAMED = 1000, /* With so many sessions it is reported... */
-    NO_RIGHT_ROWS = 4,     /* ...unless so many others are. */
     RIGHTS_MEMOS = 256,
     RIGHTS_MEMO_MS = 1000,
     RIGHTS_WORK = 50 * 1000, /* Of one turn; see lease_acl_search(). */
@@ -130,22 +124,6 @@ bool budgets_admit_session(struct service *s, const struct lease_command *open, 
     return shares_admit(&request);
 }
 
-void budgets_open_session(struct service *s, const struct wire_request *request,
-                          const struct lease_command *open)
-{
-    if (!budgets_admit_session(s, open, request->caller.identified)) {
-        /* The same final error as from the state machine. */
-        exceeded_set(s,
-                     reply_from_state(s, request->caller.client, request->caller.tag,
-                                      request->method, LEASE_LIMIT),
-                     service_has_no_right(s, open->principal) ? SERVICE_LIMIT_NO_RIGHT
-                                                              : SERVICE_LIMIT_SESSION_SHARE,
-                     s->config.limits.sessions);
-    } else if (commands_queue(s, request, open) != QUEUE_REFUSED) {
-        budgets_session_queued(s, open);
-    }
-}
-
 /* Otherwise a full queue of such commands could take the whole reserve.  A command may be dropped
  * in many places, and would then count forever, so the count starts again every OPENING_MS. */
 void budgets_session_queued(struct service *s, const struct lease_command *open)
@@ -178,49 +156,6 @@ struct wire_budget *budget_report_add(struct budget_report *report, const char *
         .user_amount = share_amount(user),
     };
     return row;
-}
-
-static struct wire_budget *report_sessions(const struct service *s, struct budget_report *report,
-                                           const struct share *user)
-{
-    struct wire_budget *row = budget_report_add(report, "sessions", lease_counts(s->state).sessions,
-                                                s->config.limits.sessions, user);
-    if (user != NULL && bytes_equal(share_name(user), ZNODE_PRINCIPAL)) {
-        row->user = ZK_TEXT("zookeeper");
-        row->host = share_name(share_part(user, 0));
-    }
-    return row;
-}
-
-/* Visits the user at `at` of the heap, and those below it.  Few can have so many sessions. */
-static void report_without_right(struct service *s, struct budget_report *report, size_t at,
-                                 uint32_t *rows_left)
-{
-    const struct share *user = share_part(&lease_session_shares(s->state)->whole, at);
-    if (share_amount(user) < NO_RIGHT_NAMED || *rows_left == 0) {
-        return;
-    }
-    if (service_has_no_right(s, share_name(user))) {
-        (at == 0 ? &report->rows[report->count - 1] : report_sessions(s, report, user))->no_right =
-            true;
-        --*rows_left;
-    }
-    report_without_right(s, report, 2 * at + 1, rows_left);
-    report_without_right(s, report, 2 * at + 2, rows_left);
-}
-
-void service_budgets(struct service *s, struct budget_report *report)
-{
-    uint32_t rows_left = NO_RIGHT_ROWS;
-    if (s->epoch == 0) {
-        return;
-    }
-    report_sessions(s, report, share_part(&lease_session_shares(s->state)->whole, 0));
-    report_without_right(s, report, 0, &rows_left);
-    watches_report(s, report);
-    if (SERVES_ZOOKEEPER(s)) {
-        zookeeper_report(s, report);
-    }
 }
 
 /* --------------------------------------------------------------------- life */

@@ -61,10 +61,6 @@ bool service_has_no_right(struct service *s, struct bytes principal);
 
 /* ----------------------------------------------------- within the service */
 
-/* Queues a native client's SESSION_OPEN, or refuses the request. */
-void budgets_open_session(struct service *s, const struct wire_request *request,
-                          const struct lease_command *open);
-
 /* May this SESSION_OPEN be queued?  Call budgets_session_queued() if it was, and
  * budgets_session_applied() when the master applies it. */
 bool budgets_admit_session(struct service *s, const struct lease_command *open, bool identified);

@@ -14,8 +14,6 @@
  */
 #include "lockd/core/access/credentials.h"
 
-#include "lockd/core/group/group.h"
-
 #include "paxos/base/hex.h"
 #include "paxos/base/pure.h"
 
@@ -154,7 +152,7 @@ static void note_changed(struct service *s, struct bytes path)
 static bool changes_others(const struct lease_command *command)
 {
     const enum lease_command_type type = command->type;
-    return (type == LEASE_CMD_GROUP && order_step(command->order) == GROUP_COPY_ACLS) ||
+    return (type == LEASE_CMD_GROUP && group_order_step(command->order) == GROUP_COPY_ACLS) ||
            type == LEASE_CMD_TXN || type == LEASE_CMD_NODE_OLD ||
            type == LEASE_CMD_TWOPHASE_START || type == LEASE_CMD_SESSION_CLOSE ||
            type == LEASE_CMD_SESSION_EXPIRE || type == LEASE_CMD_CANCEL ||

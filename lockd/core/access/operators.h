@@ -8,9 +8,6 @@
 
 #include "lockd/core/base/core.h"
 
-/* Returns CELL if the principal is lockd://CELL/replica/ID, and otherwise nothing. */
-struct bytes replica_cell(struct bytes principal);
-
 /* True for root, and for every principal in a cell without access lists. */
 bool is_unrestricted(const struct service *s, struct bytes principal);
 

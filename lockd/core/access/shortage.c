@@ -7,12 +7,9 @@
 #include "lease/znode/znode.h"
 #include "lockd/core/access/access.h"
 #include "lockd/core/access/budgets.h"
-#include "lockd/core/cache/caches.h"
 #include "lockd/core/access/credentials.h"
-#include "lockd/core/access/operators.h"
-#include "lockd/core/requests/reads.h"
-#include "lockd/core/watch/watches.h"
-#include "lockd/core/znode/hooks.h"
+#include "lockd/core/base/hooks.h"
+#include "lockd/core/base/names.h"
 
 #include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
@@ -34,52 +31,6 @@ enum {
     "use much of it; release locks or close sessions, or see `lockctl health`"
 
 /* ------------------------------------------------------------------- users */
-
-static struct bytes connections_user(const struct service *s)
-{
-    return bytes_of(s->connections.principal, s->connections.principal_size);
-}
-
-static uint64_t zookeeper_bytes(const struct service *s)
-{
-    return SERVES_ZOOKEEPER(s) ? zookeeper_watch_bytes(s) : 0;
-}
-
-/* Of the user's watches, cached names and connections. */
-static uint64_t local_bytes(const struct service *s, struct bytes principal)
-{
-    const struct shares *watches = watches_sizes(s);
-    return (bytes_equal(principal, connections_user(s)) ? s->connections.bytes : 0) +
-           caches_bytes_of(s, principal) +
-           (bytes_equal(principal, ZNODE_PRINCIPAL)
-                ? zookeeper_bytes(s)
-                : share_amount(share_find(watches, &watches->whole, principal)));
-}
-
-uint64_t service_local_bytes(const struct service *s)
-{
-    return watches_sizes(s)->whole.amount + zookeeper_bytes(s) + caches_bytes(s);
-}
-
-struct memory_use service_memory_use(const struct service *s)
-{
-    const struct share *watcher = share_part(&watches_sizes(s)->whole, 0);
-    const struct bytes candidates[] = {lease_largest_user(s->state).principal, connections_user(s),
-                                       watcher != NULL ? share_name(watcher) : ZNODE_PRINCIPAL,
-                                       caches_largest_user(s), ZNODE_PRINCIPAL};
-    struct memory_use use = {
-        .bytes = lease_users_bytes(s->state) + service_local_bytes(s) + s->connections.bytes,
-        .negligible_bytes = s->negligible};
-    for (size_t i = 0; i < sizeof candidates / sizeof *candidates; i++) {
-        const uint64_t bytes =
-            lease_user_of(s->state, candidates[i]).bytes + local_bytes(s, candidates[i]);
-        if (bytes > use.largest_bytes) {
-            use.largest = candidates[i];
-            use.largest_bytes = bytes;
-        }
-    }
-    return use;
-}
 
 /* A user with much of the state still gets as many watches and connections as small users. */
 bool shortage_is_caused_by(const struct service *s, uint64_t bytes)
@@ -163,8 +114,8 @@ static struct verdict judge(const struct service *s, struct bytes principal, boo
     struct lease_user user = lease_user_of(s->state, principal);
     struct memory_use all = service_memory_use(s);
     if ((s->shortages & PAXOS_MEMORY_LOW) != 0 && all.largest_bytes >= SMALL_LOCAL_MAX &&
-        local_bytes(s, all.largest) >= all.largest_bytes / 2) {
-        user.bytes += local_bytes(s, principal);
+        hook_local_bytes(s, all.largest) >= all.largest_bytes / 2) {
+        user.bytes += hook_local_bytes(s, principal);
     } else {
         all = (struct memory_use){.bytes = lease_users_bytes(s->state),
                                   .largest_bytes = lease_largest_user(s->state).bytes};

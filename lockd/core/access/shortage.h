@@ -23,6 +23,12 @@
 #include "lease/users.h"
 #include "lockd/core/base/core.h"
 
+/* The principal of service_set_connections(). */
+static inline struct bytes connections_user(const struct service *s)
+{
+    return bytes_of(s->connections.principal, s->connections.principal_size);
+}
+
 /* The cell's shortages as they apply to this principal: bits of enum paxos_shortage.
  * ZNODE_PRINCIPAL stands for the ZooKeeper port. */
 unsigned shortages_of(const struct service *s, struct bytes principal);

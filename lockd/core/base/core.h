@@ -2,39 +2,9 @@
  *
  * core.h -- what all modules of the service share.
  *
- * Each module owns its state, which no other can see, and has a header with its functions:
- *
- *     commands.h       commands from their arrival to their outcome
- *     backlog.h        fair queueing of commands
- *     txn.h            transactions, and what else replies must copy
- *     reads.h          linearizable reads
- *     read_levels.h    reads of older states
- *     lanes.h          a queue for each client, served round robin
- *     sessions.h       KeepAlives, and the expiry of sessions
- *     stretch.h        longer leases while the master is loaded
- *     cell_clock.h     the clock by which files expire
- *     locks.h          delayed outcomes of acquires, lists of locks, lock-delays
- *     waiting.h        requests that are answered later than their log entry
- *     watch/watches.h  watches and events
- *     cache/caches.h   client caches
- *     access.h         read access
- *     credentials.h    which principal a credential stands for
- *     operators.h      which clients may operate the cell
- *     budgets.h        who gets the last sessions; the use of all budgets
- *     first_admin.h    the first access lists of a new cell
- *     ownership.h      sessions and locks in the log
- *     overview.h       what an operator looks at first
- *     group.h          the cell as a member of a group
- *     twophase/        two-phase commit for cross-cell transactions
- *     znode/           ZooKeeper's clients
- *     members.h        changes of the members and of the master
- *     orphan.h         whether a recovery has left this replica behind
- *     snapshots.h      snapshot pieces, trimming of the log
- *     wrapped.h        snapshot pieces for clients of an older level
- *     pace.h           how many chosen entries a turn applies
- *     tables.h         changed rows for the tables
- *
- * service.c joins them.  start.c creates and frees them.
+ * Each module owns its state, which no other can see, and has a header with its functions.
+ * docs/internals/service.md lists the folders.  A module calls only its own folder and lower ones,
+ * except for the functions in hooks.h.
  */
 #ifndef LOCKD_CORE_BASE_CORE_H
 #define LOCKD_CORE_BASE_CORE_H
@@ -59,6 +29,7 @@ struct service {
     uint64_t now_ms; /* The time of the latest event. */
     uint64_t wall_ms; /* The wall clock of the latest turn. */
     uint64_t turn;   /* Number of this turn, from 1. */
+    uint64_t paused_ms; /* Of the latest service_paused(); 0: there was none. */
 
     /* The mastership after the last event.  A read that was accepted in one epoch is never
      * answered in another. */
@@ -119,6 +90,7 @@ struct service {
     struct caches *caches;
     struct commands *commands;
     struct credentials *credentials;
+    struct due_commands *due;
     struct group_names *group;
     struct group_status *group_status;
     struct orders *orders;
@@ -127,8 +99,9 @@ struct service {
     struct locks *locks;
     struct members *members;
     struct levels *levels;
+    struct read_queue *read_queue;
     struct reads *reads;
-    struct sessions *sessions;
+    struct keepalive_queue *keepalives;
     struct snapshots *snapshots;
     struct twophase *twophase;
     struct stretch *stretch;
@@ -139,12 +112,15 @@ struct service {
 
     uint8_t *txn_body;      /* `batch_bytes`, in which a transaction is encoded; NULL: there
                               * was none yet. */
-    struct kept_bytes *kept; /* What replies of this turn borrow; see txn.h. */
 
     /* The replies of this turn. */
     struct service_reply *replies;
     uint32_t replies_count;
     size_t replies_capacity;
+    struct kept_bytes *kept;   /* What they borrow; see keep_bytes(). */
+    struct service_held *held; /* See reply_is_held(). */
+    uint32_t held_count;
+    size_t held_capacity;
 
     /* Those in [first, count) are still owed; see reply_not_master(). */
     struct refusal *refusals;
@@ -155,17 +131,18 @@ struct service {
     paxos_slot check_slot; /* 0: no such entry was applied since then. */
     uint64_t check_digest;
 
-    /* Only for service.c. */
+    uint64_t forgotten[FORGOTTEN_MAX]; /* Clients that have just disconnected, ascending. */
+    uint32_t forgotten_count;
+    uint64_t heard_ms; /* See service_heard(). */
+
+    /* Only for the files at the top of lockd/core/. */
+    struct service_status status;
+    bool status_asked;
     void *paxos_block;
     bool turned;         /* Between service_turn() and service_advance(). */
     uint64_t wake_at_ms; /* When the last turn asked to be called again; 0: there was none. */
     uint64_t paxos_wake_ms;
-    uint64_t heard_ms;       /* See service_heard(). */
     uint64_t members_number; /* The number of the membership that the last output reported. */
-    struct service_status status;
-    bool status_asked;
-    uint64_t forgotten[FORGOTTEN_MAX]; /* Disconnected clients, ascending. */
-    uint32_t forgotten_count;
     struct store_batch batch;
     struct service_output output;
 };
@@ -187,35 +164,48 @@ void refuse_request(struct service *s, const struct wire_request *request, enum 
 void reply_not_master(struct service *s, uint64_t client, uint64_t tag, unsigned op);
 bool refusals_continue(struct service *s); /* Call in each turn.  True: more are owed. */
 void refusals_forget(struct service *s);
-void refusals_free(struct service *s);
 
 /* Appends a reply with the position of the current state.  Its outcome follows from `rc`. */
 struct service_reply *reply_from_state(struct service *s, uint64_t client, uint64_t tag,
                                        unsigned op, enum lease_rc rc);
 
-/* ---------------------------------------------------------------- service.c */
+/* Reports in the turn's output that this request's reply may take long; see struct service_held. */
+void reply_is_held(struct service *s, uint64_t client, uint64_t tag);
 
 /* Has the client disconnected since the last turn?  Only for the functions *_forget(s), which
  * drop the requests of all these clients in one walk. */
 bool has_disconnected(const struct service *s, uint64_t client);
 
-/* Every event calls service_set_time() first.  service_step() does so, and passes the event to
- * paxos. */
-void service_set_time(struct service *s, uint64_t now_ms);
-enum paxos_drop service_step(struct service *s, const struct paxos_event *event);
+/* These allocate memory for a reply to borrow.  It is valid until replies_recycle(). */
+void *keep_bytes(struct service *s, size_t size);
+struct bytes keep_copy(struct service *s, struct bytes bytes);
 
-/* Call after anything that may have changed the master. */
-void service_update_mastership(struct service *s);
+void replies_recycle(struct service *s); /* Call when the turn's output has been sent. */
+void replies_free(struct service *s);
 
-/* --------------------------------------------------------------- shutdown.c */
+/* --------------------------------------------------------------------- time */
 
-/* Call in each turn.  Hands the mastership over as soon as a clean shutdown allows it. */
-void shutdown_continue(struct service *s);
-uint64_t shutdown_wake_ms(const struct service *s);
+/* Every event calls this first. */
+static inline void service_set_time(struct service *s, uint64_t now_ms)
+{
+    assert(s->paxos != NULL && !s->turned);
+    assert(now_ms >= s->now_ms);
+    s->now_ms = now_ms;
+}
 
-/* True in a clean shutdown when this replica is no longer master and has answered all requests.
- * The last checkpoint may still have to be written. */
-bool is_handed_over(const struct service *s);
+/* The time from `from_ms` to `to_ms`; 0 if `from_ms` is later, because replicas' wall clocks may
+ * differ. */
+static inline uint64_t elapsed_ms(uint64_t from_ms, uint64_t to_ms)
+{
+    return from_ms < to_ms ? to_ms - from_ms : 0;
+}
+
+/* Was this machine paused at or after `since_ms`?  Then the clock can't tell how long ago that
+ * was. */
+static inline bool was_paused_since(const struct service *s, uint64_t since_ms)
+{
+    return s->paused_ms >= since_ms;
+}
 
 /* ---------------------------------------------------------------- memory.c */
 

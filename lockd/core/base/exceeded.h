@@ -1,10 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * exceeded.h -- finds the limit that has refused a request, for the reply's message.
- *
- * Outcomes are replicated, and have one code for many limits.  So the master finds the limit
- * from the command and the state right after it.  For a repeated request, the state may have
- * changed since.
+ * exceeded.h -- records in a reply which limit has refused the request, for its message.
  */
 #ifndef LOCKD_CORE_BASE_EXCEEDED_H
 #define LOCKD_CORE_BASE_EXCEEDED_H
@@ -14,10 +10,9 @@
 void exceeded_set(struct service *s, struct service_reply *reply, enum service_limit limit,
                   uint64_t value);
 
-/* For a command that the state has refused.  Call it when `reply->txn_body` and `reply->results`
- * are set.  `command` is NULL for a transaction between cells. */
-void exceeded_by_command(struct service *s, const struct lease_command *command,
-                         struct service_reply *reply);
+/* For a limit on both a number and a size. */
+void exceeded_set_both(struct service *s, struct service_reply *reply, enum service_limit limit,
+                       uint64_t value, uint64_t bytes);
 
 /* For SERVICE_OVERLOADED: the queue in which requests of this kind wait. */
 void exceeded_by_queue(struct service *s, struct service_reply *reply);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * replies.c -- the replies of a turn.
+ * replies.c -- the replies of a turn, and the memory that they borrow.
  */
 #include "lockd/core/base/core.h"
 #include "lockd/core/base/exceeded.h"
@@ -65,6 +65,64 @@ struct service_reply *reply_from_state(struct service *s, uint64_t client, uint6
     return reply;
 }
 
+void reply_is_held(struct service *s, uint64_t client, uint64_t tag)
+{
+    s->held = table_grow(s, s->held, s->held_count, &s->held_capacity, (size_t)s->held_count + 1,
+                         sizeof *s->held);
+    s->held[s->held_count++] = (struct service_held){.client = client, .tag = tag};
+}
+
+bool has_disconnected(const struct service *s, uint64_t client)
+{
+    uint32_t low = 0;
+    uint32_t high = s->forgotten_count;
+    while (low < high) {
+        const uint32_t middle = low + (high - low) / 2;
+        if (s->forgotten[middle] < client) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low < s->forgotten_count && s->forgotten[low] == client;
+}
+
+/* -------------------------------------------------------------- kept memory */
+
+struct kept_bytes {
+    struct kept_bytes *next;
+    size_t size;
+    uint64_t data[]; /* The element type aligns the data for any struct. */
+};
+
+void *keep_bytes(struct service *s, size_t size)
+{
+    struct kept_bytes *kept = table_new(s, 1, sizeof *kept + size);
+    kept->next = s->kept;
+    kept->size = size;
+    s->kept = kept;
+    return kept->data;
+}
+
+struct bytes keep_copy(struct service *s, struct bytes bytes)
+{
+    uint8_t *copy = bytes.size == 0 ? NULL : keep_bytes(s, bytes.size);
+    if (copy != NULL) {
+        memcpy(copy, bytes.data, bytes.size);
+    }
+    return bytes_of(copy, bytes.size);
+}
+
+void replies_recycle(struct service *s)
+{
+    s->replies_count = s->held_count = 0;
+    while (s->kept != NULL) {
+        struct kept_bytes *kept = s->kept;
+        s->kept = kept->next;
+        table_free(s, kept, 1, sizeof *kept + kept->size);
+    }
+}
+
 /* ------------------------------------------------- the end of a mastership */
 
 struct refusal {
@@ -83,6 +141,13 @@ void reply_not_master(struct service *s, uint64_t client, uint64_t tag, unsigned
     s->refusals = table_grow(s, s->refusals, s->refusals_count, &s->refusals_capacity,
                              s->refusals_count + 1, sizeof *s->refusals);
     s->refusals[s->refusals_count++] = (struct refusal){.client = client, .tag = tag, .op = op};
+}
+
+static void refusals_free(struct service *s)
+{
+    table_free(s, s->refusals, s->refusals_capacity, sizeof *s->refusals);
+    s->refusals = NULL;
+    s->refusals_first = s->refusals_count = s->refusals_capacity = 0;
 }
 
 bool refusals_continue(struct service *s)
@@ -108,11 +173,12 @@ void refusals_forget(struct service *s)
     }
 }
 
-void refusals_free(struct service *s)
+void replies_free(struct service *s)
 {
-    table_free(s, s->refusals, s->refusals_capacity, sizeof *s->refusals);
-    s->refusals = NULL;
-    s->refusals_first = s->refusals_count = s->refusals_capacity = 0;
+    replies_recycle(s);
+    refusals_free(s);
+    table_free(s, s->held, s->held_capacity, sizeof *s->held);
+    table_free(s, s->replies, s->replies_capacity, sizeof *s->replies);
 }
 
 /* -------------------------------------------------------------------- texts */

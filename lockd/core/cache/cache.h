@@ -194,9 +194,6 @@ struct caches {
     struct intent **ready_end;
     uint32_t held; /* Number of all held commands. */
     uint64_t held_bytes;
-    struct service_held *newly_held; /* Commands held since the last turn. */
-    size_t newly_held_capacity;
-    uint32_t newly_held_count;
 
     /* Commands of the keeper. */
     struct intent *keeper_admitted; /* Not proposed yet. */

@@ -51,12 +51,7 @@ void caches_init(struct service *s);
 void caches_free(struct service *s);
 void caches_check(const struct service *s);
 
-/* The number of commands that are held now, and the commands held since the last turn. */
-uint32_t caches_held(const struct service *s);
-const struct service_held *caches_held_in_turn(const struct service *s, uint32_t *ret_count);
-
-/* Adds a request to those reported as held in this turn. */
-void caches_note_held(struct service *s, const struct pending *asker);
+uint32_t caches_held(const struct service *s); /* The number of commands that are held now. */
 
 /* About the memory of the cached names: of all, and of one principal. */
 uint64_t caches_bytes(const struct service *s);

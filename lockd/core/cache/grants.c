@@ -84,11 +84,11 @@
  */
 #include "lockd/core/cache/cache.h"
 
+#include "lockd/core/access/shortage.h"
+#include "lockd/core/base/core.h"
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/commands/commands.h"
-#include "lockd/core/base/core.h"
-#include "lockd/core/sessions/sessions.h"
-#include "lockd/core/access/shortage.h"
+#include "lockd/core/commands/due.h"
 
 #include "paxos/base/list.h"
 #include "paxos/base/pure.h"
@@ -216,8 +216,8 @@ static void activate(struct service *s)
     }
     all->active = true;
     all->unmarked = commands_count(s);
-    all->unmarked_slot = sessions_proposed_slot(s);
-    sessions_admit(s);
+    all->unmarked_slot = due_proposed_slot(s);
+    due_admit(s);
 }
 
 static bool is_declared(const struct service *s)
@@ -350,12 +350,6 @@ void caches_free(struct service *s)
 uint32_t caches_held(const struct service *s)
 {
     return s->caches->held;
-}
-
-const struct service_held *caches_held_in_turn(const struct service *s, uint32_t *ret_count)
-{
-    *ret_count = s->caches->newly_held_count;
-    return s->caches->newly_held;
 }
 
 void caches_status(const struct service *s, struct wire_status *status)

@@ -20,11 +20,11 @@
  */
 #include "lockd/core/cache/cache.h"
 
+#include "lease/group/acl_copy.h"
+#include "lockd/core/base/core.h"
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/commands/commands.h"
-#include "lockd/core/base/core.h"
-#include "lockd/core/group/group.h"
-#include "lockd/core/sessions/sessions.h"
+#include "lockd/core/commands/due.h"
 
 #include "paxos/base/pure.h"
 
@@ -77,7 +77,7 @@ static bool may_be_admitted(const struct service *s, const struct intent *intent
 void intent_try_admit(struct service *s, struct intent *intent)
 {
     if (intent->queue == NULL) {
-        sessions_retry_postponed(s);
+        due_retry_postponed(s);
         return;
     }
     if (!intent->held || intent->ready || !may_be_admitted(s, intent)) {
@@ -101,21 +101,11 @@ static void try_admit_queue(struct service *s, struct command_queue *queue)
 
 void intents_try_admit_all(struct service *s)
 {
-    sessions_retry_postponed(s);
+    due_retry_postponed(s);
     command_queues_each(s, try_admit_queue);
 }
 
 /* --------------------------------------------------------------------- holding */
-
-void caches_note_held(struct service *s, const struct pending *asker)
-{
-    struct caches *all = s->caches;
-    all->newly_held =
-        table_grow(s, all->newly_held, all->newly_held_count, &all->newly_held_capacity,
-                   (size_t)all->newly_held_count + 1, sizeof *all->newly_held);
-    all->newly_held[all->newly_held_count++] =
-        (struct service_held){.client = asker->client, .tag = asker->tag};
-}
 
 static void hold(struct service *s, struct intent *intent, const struct pending *asker,
                  const struct lease_command *command)
@@ -134,7 +124,7 @@ static void hold(struct service *s, struct intent *intent, const struct pending 
     s->caches->held++;
     s->caches->held_bytes += asker->size;
     if (asker->op != 0) {
-        caches_note_held(s, asker);
+        reply_is_held(s, asker->client, asker->tag);
     }
 }
 
@@ -228,7 +218,7 @@ static enum queued admit_request(struct service *s, struct pending *asker,
     intent_mark(s, intent, command);
     const bool next = intent->queue->held == NULL || intent->type == LEASE_CMD_CANCEL;
     intent->copies_acls =
-        command->type == LEASE_CMD_GROUP && order_step(command->order) == GROUP_COPY_ACLS;
+        command->type == LEASE_CMD_GROUP && group_order_step(command->order) == GROUP_COPY_ACLS;
     if (next && !awaits_caches(s, intent) && effects_are_known(s, intent)) {
         intent->queue->in_flight++;
         asker->intent = intent;
@@ -257,6 +247,16 @@ static bool admit_due_command(struct service *s, const struct lease_command *com
     intent->next = *list;
     *list = intent;
     return admitted;
+}
+
+/* May this encoded struct group_order change data that clients have cached? */
+static bool order_concerns_caches(struct bytes order)
+{
+    struct group_order decoded;
+    const enum group_step step = group_order_decode(order, &decoded) ? decoded.step : 0;
+    return step == GROUP_FREEZE || step == GROUP_SEAL || step == GROUP_ASSIGN ||
+           (step == GROUP_COPY_ACLS && decoded.acls.data.size > ACL_CHANGES_HEAD) ||
+           step == GROUP_OPEN || step == GROUP_GIVE_UP;
 }
 
 /* If false, the command waits for no cache, even at a new master; see cases 7 and 8 in
@@ -302,7 +302,7 @@ void cache_settled(struct service *s, struct intent *intent)
     intent_free(s, intent);
     assert(queue->in_flight > 0);
     if (--queue->in_flight == 0) {
-        sessions_retry_postponed(s); /* A command of the keeper may have waited for this one. */
+        due_retry_postponed(s); /* A command of the keeper may have waited for this one. */
         try_admit_queue(s, queue);
     }
     command_queue_free_if_empty(s, queue);

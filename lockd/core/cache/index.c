@@ -15,8 +15,8 @@
  */
 #include "lockd/core/cache/cache.h"
 
-#include "lockd/core/cache/caches.h"
 #include "lockd/core/base/core.h"
+#include "lockd/core/cache/caches.h"
 
 #include "paxos/base/list.h"
 #include "paxos/base/pure.h"
@@ -137,7 +137,6 @@ void caches_recycle(struct service *s)
         s->caches->unused = name->by_path.next;
         table_free(s, name, 1, sizeof *name + name->path_size);
     }
-    s->caches->newly_held_count = 0;
     s->caches->swept = 0;
     s->caches->visits = CACHE_VISITS_TURN;
 }
@@ -388,7 +387,6 @@ void cache_index_free(struct service *s)
     client_index_free(s, &all->clients);
     table_free(s, all->everything, 1, sizeof *all->everything);
     table_free(s, all->sent_names, all->sent_names_capacity, sizeof *all->sent_names);
-    table_free(s, all->newly_held, all->newly_held_capacity, sizeof *all->newly_held);
 }
 
 /* Checks the counters of a name. */

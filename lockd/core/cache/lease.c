@@ -17,8 +17,8 @@
  */
 #include "lockd/core/cache/cache.h"
 
-#include "lockd/core/cache/caches.h"
 #include "lockd/core/base/core.h"
+#include "lockd/core/cache/caches.h"
 
 #include "paxos/base/pure.h"
 

@@ -16,8 +16,8 @@
  */
 #include "lockd/core/cache/cache.h"
 
-#include "lockd/core/cache/caches.h"
 #include "lockd/core/base/core.h"
+#include "lockd/core/cache/caches.h"
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/pure.h"

@@ -13,9 +13,9 @@
 #include "lockd/core/commands/backlog.h"
 
 #include "lease/znode/protocol.h"
+#include "lockd/core/base/core.h"
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/commands/commands.h"
-#include "lockd/core/base/core.h"
 
 #include "paxos/base/heap.h"
 #include "paxos/base/list.h"

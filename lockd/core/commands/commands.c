@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * commands.c -- writes: from the request through the log to the outcome.
+ * commands.c -- queues commands, proposes them, and matches them with their outcomes.
  *
  * A command is proposed in one slot only, even if the mastership is lost.  So its outcome is
  * known as soon as an entry is applied at that slot:
@@ -19,31 +19,14 @@
  */
 #include "lockd/core/commands/commands.h"
 
-#include "lease/znode/operator.h"
-#include "lockd/core/access/access.h"
-#include "lockd/core/commands/backlog.h"
-#include "lockd/core/access/budgets.h"
-#include "lockd/core/cache/caches.h"
 #include "lockd/core/base/core.h"
-#include "lockd/core/access/credentials.h"
-#include "lockd/core/base/exceeded.h"
-#include "lockd/core/access/first_admin.h"
-#include "lockd/core/group/group.h"
-#include "lockd/core/sessions/locks.h"
-#include "lockd/core/sessions/ownership.h"
-#include "lockd/core/reports/overview.h"
-#include "lockd/core/requests/reads.h"
-#include "lockd/core/sessions/sessions.h"
-#include "lockd/core/access/shortage.h"
-#include "lockd/core/replica/snapshots.h"
-#include "lockd/core/twophase/twophase.h"
-#include "lockd/core/replica/tables.h"
-#include "lockd/core/requests/txn.h"
-#include "lockd/core/sessions/waiting.h"
-#include "lockd/core/znode/hooks.h"
-#include "lockd/core/znode/orders.h"
+#include "lockd/core/base/hooks.h"
+#include "lockd/core/cache/caches.h"
+#include "lockd/core/commands/backlog.h"
+#include "lockd/core/commands/due.h"
 
 #include "paxos/base/hash.h"
+#include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
 enum {
@@ -69,61 +52,47 @@ struct commands {
 
 /* ---------------------------------------------------------------- requests */
 
-static enum lease_command_type command_type(enum operation op)
+enum { CHANGED_MAX = 1024 * 1024 }; /* A command of this weight fills an entry. */
+
+/* A short command can create or delete many directories or claims.  Each costs a row, and an event
+ * with its path. */
+static uint64_t parents_bytes(const struct service *s, const struct lease_command *command)
 {
-    static const uint8_t types[] = {
-#define COMMAND_TYPE(operation, name, command, traits) [operation] = (command),
-        OPERATION_MAP(COMMAND_TYPE)
-#undef COMMAND_TYPE
-    };
-    if (op == OP_NODE_GET) {
-        return LEASE_CMD_GET; /* Only in a transaction. */
-    }
-    assert(operation_is(op, OP_IS_COMMAND));
-    return (enum lease_command_type)types[op];
+    enum { DIRECTORY_BYTES = 256 };
+    const uint64_t directories = command->parents ? lease_missing_parents(s->state, command->path)
+                                                  : lease_further_deletions(s->state, command);
+    return directories * (DIRECTORY_BYTES + command->path.size);
 }
 
-/* Is there no such node?  An earlier command that isn't applied yet may delete it, but a new
- * node for a lock is small. */
-static bool is_missing(const struct service *s, struct bytes path)
+/* Estimates how many KiB of content a transaction returns, assuming that its files don't change
+ * before it is applied.  A retry's stored results count, too.  This is a cost of the command: each
+ * replica copies that content, and the master sends it.  For any command, the parent directories
+ * that it would create are added, so that one log entry doesn't create too many. */
+static uint16_t reads_kib(const struct service *s, const struct lease_command *command)
 {
-    struct lease_stat stat;
-    struct bytes content;
-    return lease_get(s->state, path, &stat, &content) == LEASE_NO_NODE;
-}
-
-/* Will the log only send the client to another cell of the group?  A full cell must do that
- * too, or its clients would never find the names that were moved away from it. */
-static bool is_elsewhere(const struct service *s, const struct wire_request *request,
-                         struct bytes path)
-{
-    if (request->method == OP_NODE_TXN && !txn_first_path(s, &request->txn, &path)) {
-        return false;
+    if (!lease_command_is_txn(command)) {
+        return (uint16_t)(min_of(parents_bytes(s, command), CHANGED_MAX) / 1024);
     }
-    return !group_serves(s, path);
-}
-
-/* Which shortages forbid the request?  None forbids one that frees space or takes a right away, or
- * that clients need to keep their sessions, locks and open nodes. */
-static unsigned forbidden_by(const struct service *s, const struct wire_request *request,
-                             struct bytes path)
-{
-    const bool creates = request->method == OP_NODE_OPEN ? request->kind != 0 : request->create;
-    if (access_may_revoke(s, request->caller.principal, request)) {
-        return 0;
+    struct lease_txn_reader body = lease_txn_reader_of(command);
+    uint64_t changed = 0;
+    uint64_t size = lease_stored_results(s->state, command->session, command->request);
+    for (uint32_t i = 0; i < body.conditions; i++) {
+        struct lease_condition condition;
+        lease_next_condition(&body, &condition);
     }
-    if (operation_is(request->method, OP_GROWS) || request->replace ||
-        (request->method == OP_NODE_TXN && txn_grows(s, request)) ||
-        (creates && operation_is(request->method, OP_MAY_GROW) && is_missing(s, path))) {
-        return is_elsewhere(s, request, path) ? 0 : PAXOS_DISK_LOW | PAXOS_MEMORY_LOW;
+    for (uint32_t i = 0; i < body.then + body.otherwise; i++) {
+        struct lease_command operation;
+        struct lease_stat stat;
+        struct bytes content;
+        lease_next_operation(&body, &operation);
+        if (operation.type == LEASE_CMD_GET &&
+            lease_get(s->state, operation.path, &stat, &content) == LEASE_OK) {
+            size += content.size;
+        }
+        changed += parents_bytes(s, &operation);
     }
-    if ((request->method == OP_GROUP_ORDER && order_grows(s, request->content)) ||
-        (request->method == OP_ZNODE_ORDER && znode_order_grows(request->content))) {
-        return PAXOS_DISK_LOW | PAXOS_MEMORY_LOW;
-    }
-    return operation_is(request->method, OP_NEEDS_RESERVE)
-               ? PAXOS_DISK_CRITICAL | PAXOS_MEMORY_CRITICAL
-               : 0;
+    /* Cap the estimate at the limit, because a transaction that would return more is refused. */
+    return (uint16_t)((min_of(size, LEASE_TXN_READS_MAX) + min_of(changed, CHANGED_MAX)) / 1024);
 }
 
 /* The queueing delay at which this client's commands are refused.  Clients refused earlier may
@@ -159,108 +128,16 @@ static uint64_t excessive_delay_ms(struct service *s, uint64_t client)
     return delay_ms;
 }
 
-static bool has_impossible_ttl(const struct wire_request *request)
-{
-    return request->ttl_ms != 0 && request->ttl_ms != LEASE_TTL_NONE &&
-           (request->ttl_ms < LEASE_TTL_MS_MIN || request->ttl_ms > LEASE_TTL_MS_MAX);
-}
-
-bool commands_too_large(const struct wire_request *request)
-{
-    return has_impossible_ttl(request) ||
-           (request->content.size > LEASE_CONTENT_MAX && request->method != OP_GROUP_ORDER) ||
-           request->caller.principal.size > LEASE_PRINCIPAL_MAX ||
-           request->label.size > LEASE_LABEL_MAX || request->secret.size > LEASE_SECRET_MAX ||
-           request->acks_count > LEASE_ACK_RANGES_MAX ||
-           request->delay_ms > LEASE_DELAY_MS_MAX ||
-           request->acl[LEASE_READ].size > LEASE_ACL_NAME_MAX ||
-           request->acl[LEASE_WRITE].size > LEASE_ACL_NAME_MAX ||
-           request->acl[LEASE_CHANGE].size > LEASE_ACL_NAME_MAX;
-}
-
-/* Adds the session, the request number and the acknowledged outcomes.  One-shot commands have
- * none of these. */
-static void add_session(struct lease_command *command, const struct wire_request *request)
-{
-    command->session = request->session;
-    command->request = request->request;
-    command->ack_floor = request->ack_floor;
-    command->acks_count = request->acks_count;
-    for (uint32_t i = 0; i < request->acks_count; i++) {
-        command->acks[i] = request->acks[i];
-    }
-}
-
-static void describe_session(struct lease_command *command,
-                             const struct wire_request *request)
-{
-    assert(request->session != 0);
-    command->target.session = request->session;
-    command->lease_ms = (uint32_t)request->lease_ms;
-    command->label = request->label;
-    command->cache = request->cache;
-    lease_secret_hash(request->secret, command->secret_hash);
-}
-
-void commands_make(const struct wire_request *request, struct bytes path,
-                   struct lease_command *ret_command)
-{
-    *ret_command = (struct lease_command){
-        .type = request->sets_quota ? LEASE_CMD_SET_QUOTA : command_type(request->method),
-        .principal = request->caller.principal,
-        .path = path,
-        .kind = request->kind,
-        .ephemeral = request->ephemeral,
-        .parents = request->parents && request->method != OP_NODE_DELETE &&
-                   request->method != OP_NODE_SET_ACL,
-        .replace = request->replace && request->ephemeral && request->kind == LEASE_FILE,
-        .content = request->content,
-        .if_generation = request->if_generation,
-        .if_instance = request->if_instance,
-        .mode = wire_request_mode(request),
-        .handle = request->handle,
-        .wait = request->wait_ms != 0,
-        .create = request->create,
-        .wait_ms = request->wait_ms == WIRE_FOR_EVER ? 0 : (uint32_t)request->wait_ms,
-        .delay_ms = (uint32_t)request->delay_ms,
-        .token = request->token,
-        .history_bytes = request->history_bytes,
-        .owner = request->owner,
-        .quota_nodes = request->quota_nodes,
-        .quota_bytes = request->quota_bytes,
-        .places = (uint32_t)request->places,
-        .ttl_ms = request->kind == LEASE_DIRECTORY ? 0 : request->ttl_ms,
-        .sequential = request->sequential,
-        .acl = {request->acl[LEASE_READ], request->acl[LEASE_WRITE],
-                request->acl[LEASE_CHANGE]},
-    };
-    if (request->method == OP_SESSION_BIND) {
-        ret_command->bind.cell = request->cell;
-        ret_command->bind.partner = request->partner;
-    } else {
-        ret_command->target.session = request->target_session;
-        ret_command->target.request = request->cancel;
-    }
-    if (request->method == OP_SESSION_OPEN) {
-        describe_session(ret_command, request);
-    } else if (request->session != 0) {
-        add_session(ret_command, request);
-    }
-}
-
 /* An acquire that must wait for its lock doesn't force an entry of its own.  The disks would
- * write that entry first and so delay the release for which the acquire waits.  Neither do some
- * commands of transactions between cells.  Such a command keeps its place in the queue until
- * another command is proposed, an entry is applied, or SERVICE_PROPOSE_DELAY_MS have passed.
- * Answering the new holder before the old one instead would help only if both belonged to one
- * process. */
+ * write that entry first and so delay the release for which the acquire waits.  Such a command keeps
+ * its place in the queue until another command is proposed, an entry is applied, or
+ * SERVICE_PROPOSE_DELAY_MS have passed.  Answering the new holder before the old one instead would
+ * help only if both belonged to one process. */
 static bool must_wait_anyway(const struct service *s, const struct lease_command *command)
 {
-    if (command->type >= LEASE_CMD_TWOPHASE_START && command->type <= LEASE_CMD_TWOPHASE_STEP) {
-        return twophase_may_delay(s, command);
-    }
-    return command->type == LEASE_CMD_ACQUIRE && command->wait &&
-           lease_acquire_would_wait(s->state, command->path, command->mode);
+    return command->type == LEASE_CMD_ACQUIRE
+               ? command->wait && lease_acquire_would_wait(s->state, command->path, command->mode)
+               : hook_may_delay(s, command);
 }
 
 /* While many commands are in flight, a new one waits in the same way, so that entries are larger.
@@ -327,7 +204,7 @@ enum queued commands_queue(struct service *s, const struct wire_request *request
         .tag = request->caller.tag,
         .since_ms = s->now_ms,
         .size = (uint32_t)size,
-        .reads_kib = txn_reads_kib(s, command),
+        .reads_kib = reads_kib(s, command),
         .op = (uint8_t)request->method,
     };
     if (backlog_delays(s, &pending, command)) {
@@ -352,7 +229,7 @@ bool commands_queue_own(struct service *s, const struct lease_command *command, 
     struct pending pending = {.client = order,
                               .since_ms = s->now_ms,
                               .size = (uint32_t)lease_command_size(command),
-                              .reads_kib = txn_reads_kib(s, command)};
+                              .reads_kib = reads_kib(s, command)};
     return pending.size <= s->batch_bytes && cache_has_room(s, pending.size) &&
            admit(s, &pending, command) != QUEUE_REFUSED;
 }
@@ -367,72 +244,6 @@ bool commands_queue_in_order(struct service *s, uint64_t client,
     }
     return backlog_delays(s, &pending, command) ? backlog_add(s, &pending, command)
                                                 : admit(s, &pending, command) != QUEUE_REFUSED;
-}
-
-void commands_request(struct service *s, const struct wire_request *request,
-                      struct bytes path)
-{
-    if (commands_too_large(request)) {
-        reply_to(s, request, SERVICE_TOO_LARGE);
-        return;
-    }
-    if (s->epoch == 0 || s->closing) {
-        reply_to(s, request, SERVICE_NOT_MASTER);
-        return;
-    }
-    if (request->at_root && s->in_group && group_redirects_to_root(s, request, path)) {
-        return;
-    }
-    if (s->cell_shortages != 0 && shortage_refuses(s, request, forbidden_by(s, request, path))) {
-        return;
-    }
-    if (request->method != OP_SESSION_OPEN && request->session != 0 && session_denies(s, request)) {
-        read_denied(s, s->now_ms, request);
-        return;
-    }
-    if (needs_newer_members(s, request)) {
-        reply_to(s, request, SERVICE_NOT_POSSIBLE)->members_rc = PAXOS_OLD_LEVEL;
-        return;
-    }
-    struct lease_command command;
-    commands_make(request, path, &command);
-    command.versions_back = s->versions_back;
-    if (s->in_group && lease_command_is_prompt(&command)) {
-        command.release.voting_over = twophase_voting_over(s);
-    }
-    if (command.type == LEASE_CMD_GROUP) {
-        command.group.cell = s->cell_id;
-        /* The order may seal the cell, so a later transaction may be applied in a group. */
-        s->may_join = s->level >= PAXOS_LEVEL_TWOPHASE;
-    }
-    enum service_outcome outcome = SERVICE_DONE;
-    struct bytes refused = request->guard.path;
-    if (!guard_path(s, &request->guard, &command.guard)) {
-        outcome = SERVICE_BAD_NAME;
-    } else if (request->method == OP_NODE_TXN) {
-        outcome = txn_encode(s, request, &command.txn_body, &refused);
-    }
-    if (outcome == SERVICE_BAD_NAME) {
-        name_refuse(s, request, refused, /* quote= */ true);
-        return;
-    }
-    if (outcome != SERVICE_DONE) {
-        /* The request is borrowed only for this call. */
-        struct service_reply *reply = reply_to(s, request, outcome);
-        reply->refused_path = keep_copy(s, refused);
-        exceeded_by_name(s, refused, reply);
-        return;
-    }
-    if (request->method == OP_SESSION_OPEN) {
-        budgets_open_session(s, request, &command);
-        return;
-    }
-    const bool joined = request->method == OP_LOCK_ACQUIRE && locks_join(s, request, &command);
-    const bool is_twophase = request->method == OP_NODE_TXN && (s->in_group || s->may_join) &&
-                       twophase_request(s, request, &command);
-    if (!joined && !is_twophase) {
-        commands_queue(s, request, &command);
-    }
 }
 
 /* When delayed commands must be proposed; UINT64_MAX: there are none. */
@@ -463,15 +274,14 @@ void commands_propose(struct service *s, uint64_t wall_ms)
                      */
         }
         pending_proposed(q, slot, s->epoch, count, bytes.size, reads);
-        sessions_queue_proposed(s, count, slot);
+        due_queue_proposed(s, count, slot);
     }
     s->commands->propose_now = q->queued > 0;
 }
 
 /* ---------------------------------------------------------------- outcomes */
 
-/* Removes and returns the next command whose outcome is known. */
-static struct pending take(struct service *s)
+struct pending commands_take(struct service *s)
 {
     const struct pending p = pending_take(&s->commands->queue);
     cache_settled(s, p.intent);
@@ -483,7 +293,7 @@ static struct pending take(struct service *s)
 static void answer_slot(struct service *s, enum service_outcome outcome)
 {
     for (uint32_t count = pending_oldest(&s->commands->queue)->count; count > 0; count--) {
-        const struct pending p = take(s);
+        const struct pending p = commands_take(s);
         if (p.op != 0) {
             reply_add(s, p.client, p.tag, p.op, outcome);
         }
@@ -511,55 +321,19 @@ struct service_reply *commands_answer(struct service *s, const struct pending *a
     return reply;
 }
 
-/* The reply to an acquire borrows its path from the entry.  Paxos owns that until
- * service_advance(). */
-static void answer_command(struct service *s, const struct lease_at *at,
-                           const struct lease_command *command,
-                           const struct lease_result *result)
+/* An epoch has one master, which proposes one value per slot. */
+bool commands_are_ours(const struct service *s, const struct paxos_entry *entry)
 {
-    const struct pending p = take(s);
-    if ((command->type == LEASE_CMD_TWOPHASE_START && twophase_started(s, &p, command, result)) ||
-        p.op == 0) {
-        return;
-    }
-    if (result->rc == LEASE_WAITING || result->unfinished) {
-        locks_wait(s, &p, at, command);
-        return;
-    }
-    if (result->rc == LEASE_NO_SESSION && waiting_defer(s, &p, command->session)) {
-        return;
-    }
-    struct service_reply *reply = commands_answer(s, &p, at, result);
-    if (command->type == LEASE_CMD_ACQUIRE) {
-        reply->path = command->path;
-        reply->mode = command->mode;
-        reply->session = command->session;
-    }
-    txn_explain(s, command, result, reply);
-    if (command->type == LEASE_CMD_GROUP) {
-        order_answer(s, result, reply);
-    } else if (command->type == LEASE_CMD_ZNODE) {
-        znode_orders_answer(s, reply);
-    } else if (s->in_group) {
-        group_direct_command(s, command, reply);
-        twophase_answered(s, command, reply);
-    }
-    if (command->type == LEASE_CMD_SESSION_OPEN && command->cache && result->rc == LEASE_OK) {
-        reply->cache_ms = cache_opened(s, p.client, result->session, result->lease_ms);
-    }
+    const struct pending_slot *slot = pending_oldest(&s->commands->queue);
+    const bool ours = slot != NULL && slot->slot == entry->slot &&
+                      entry->value.kind == PAXOS_COMMANDS && entry->value.epoch == slot->epoch;
+    assert(!ours || slot->size == entry->value.data.size);
+    return ours;
 }
 
-/* Is this the entry that this replica proposed in the slot?  An epoch has one master, which
- * proposes one value per slot. */
-static bool is_ours(const struct pending_slot *slot, const struct paxos_entry *entry)
-{
-    return slot != NULL && slot->slot == entry->slot && entry->value.kind == PAXOS_COMMANDS &&
-           entry->value.epoch == slot->epoch;
-}
-
-/* Answers the commands that were proposed up to `slot` but not applied.  Once a later master's
- * epoch has begun, those proposed in later slots can't come into force either. */
-static void settle_slots(struct service *s, paxos_slot slot)
+/* Once a later master's epoch has begun, the commands proposed in later slots can't come into force
+ * either. */
+void commands_settle(struct service *s, paxos_slot slot)
 {
     const struct pending_slot *oldest = pending_oldest(&s->commands->queue);
     while (oldest != NULL &&
@@ -595,92 +369,6 @@ void commands_give_up(struct service *s)
     while (is_in_doubt(s) && s->now_ms >= s->commands->unknown_at_ms) {
         answer_slot(s, SERVICE_UNKNOWN);
     }
-}
-
-/* ------------------------------------------------------------------- apply */
-
-struct applying {
-    struct service *s;
-    bool ours;
-};
-
-static void on_applied(void *context, const struct lease_at *at,
-                       const struct lease_command *command, const struct lease_result *result)
-{
-    const struct applying *applying = context;
-    struct service *s = applying->s;
-    if (command->type == LEASE_CMD_GROUP) {
-        group_refresh(s);
-    }
-    if (applying->ours) {
-        answer_command(s, at, command, result);
-    }
-    credentials_applied(s, command, result);
-    if (s->keeper != NULL) {
-        locks_count_delays(s, command, result);
-    }
-    if (s->epoch != 0) {
-        sessions_applied(s, at, command, result);
-        locks_settled(s, at);
-        ownership_applied(s, command, result);
-        if (SERVES_ZOOKEEPER(s)) {
-            zookeeper_applied(s, at, command, result);
-        }
-        if (s->in_group || command->type == LEASE_CMD_GROUP) {
-            orders_applied(s, command);
-            twophase_applied(s, at, command, result);
-        }
-    }
-}
-
-void service_warn_of_stalls(struct service *s, void (*warn)(void *context), void *context)
-{
-    s->warn_of_stall = warn;
-    s->warn_context = context;
-}
-
-bool entry_apply(struct service *s, const struct paxos_entry *entry)
-{
-    const struct paxos_value *value = &entry->value;
-    assert(entry->slot == lease_position(s->state).slot + 1);
-
-    const bool in_force = lease_in_force(s->state, value->epoch);
-    const struct pending_slot *oldest = pending_oldest(&s->commands->queue);
-    struct applying applying = {.s = s, .ours = in_force && is_ours(oldest, entry)};
-    assert(!applying.ours || oldest->size == value->data.size);
-    const struct lease_entry applied = {
-        .slot = entry->slot,
-        .epoch = value->epoch,
-        .wall_ms = value->wall_ms,
-        .self_made = paxos_is_masters_own(value->kind),
-        .commands = value->data,
-    };
-    if (s->in_group && s->warn_of_stall != NULL && lease_group_pending(s->state).may_stall) {
-        s->warn_of_stall(s->warn_context);
-    }
-    if (!lease_apply_entry(s->state, &applied, on_applied, &applying)) {
-        return false;
-    }
-    /* A queued acquire may no longer have to wait for its lock. */
-    s->commands->propose_now = s->commands->queue.queued > 0;
-    if (s->awaits_lists) {
-        first_admin_refresh(s);
-    }
-    tail_grew(s, entry->slot, value->data.size);
-    overview_applied(s, value, s->paxos == NULL ? 0 : s->wall_ms);
-    if (value->kind == PAXOS_CHECK) {
-        s->check_slot = entry->slot;
-        s->check_digest = lease_digest(s->state);
-    }
-    settle_slots(s, entry->slot);
-    if (s->epoch != 0) {
-        caches_applied(s, entry->slot);
-    }
-    tables_applied(s, value);
-    if (s->config.observe != NULL) {
-        s->config.observe(s->config.observe_context, entry, in_force, lease_digest(s->state));
-    }
-    return true;
 }
 
 /* ------------------------------------------------------------- for other parts */

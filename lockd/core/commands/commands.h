@@ -1,22 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * commands.h -- commands from their arrival to their outcome.
+ * commands.h -- the queue of commands, from their admission to their outcome.
  */
 #ifndef LOCKD_CORE_COMMANDS_COMMANDS_H
 #define LOCKD_CORE_COMMANDS_COMMANDS_H
 
 #include "lockd/core/base/core.h"
 #include "lockd/core/base/queue.h"
-
-void commands_request(struct service *s, const struct wire_request *request,
-                      struct bytes path);
-
-/* Does the request exceed the limit of a member? */
-bool commands_too_large(const struct wire_request *request);
-
-/* Builds the command for a request.  The command's strings are borrowed from the request. */
-void commands_make(const struct wire_request *request, struct bytes path,
-                   struct lease_command *ret_command);
 
 /* Queues the command for a request.  A refusal is answered. */
 enum queued commands_queue(struct service *s, const struct wire_request *request,
@@ -50,9 +40,15 @@ void commands_end_delay(struct service *s);
 void commands_propose(struct service *s, uint64_t wall_ms);
 uint64_t commands_wake_ms(const struct service *s);
 
-/* Applies one chosen entry and answers the clients that wait for its commands.  False: the
- * entry is malformed.  Some of its commands may be applied, so the replica must stop. */
-bool entry_apply(struct service *s, const struct paxos_entry *entry);
+/* Is this the entry that this replica has proposed in its slot?  If so, and if the entry is in
+ * force, call commands_take() for each of its commands. */
+bool commands_are_ours(const struct service *s, const struct paxos_entry *entry);
+
+/* Removes and returns the next command whose outcome is known. */
+struct pending commands_take(struct service *s);
+
+/* Call when the entry in `slot` is applied.  Answers the commands that it has displaced. */
+void commands_settle(struct service *s, paxos_slot slot);
 
 /* Call when the mastership is lost.  Refuses all commands that were not proposed yet. */
 void commands_lost(struct service *s);

@@ -9,14 +9,13 @@
  *
  * A deposed master may have missed that its cell joined a group.  A master therefore refuses the
  * name of an unknown cell only after a confirmation round, and the followers of a group leave that
- * refusal to the master (reads.c).  A follower that hasn't learned of its group yet answers
+ * refusal to the master (base/names.c).  A follower that hasn't learned of its group yet answers
  * `bad_name`, and the library then asks the master.
  */
 #include "lockd/core/group/group.h"
 
+#include "lockd/core/base/names.h"
 #include "lockd/core/group/status.h"
-#include "lockd/core/requests/reads.h"
-#include "lockd/core/requests/txn.h"
 
 #include "paxos/base/pure.h"
 
@@ -124,6 +123,48 @@ bool group_has_cell(const struct service *s, struct bytes word)
         }
     }
     return false;
+}
+
+/* ----------------------------------------------------------------- replicas */
+
+struct bytes replica_cell(struct bytes principal)
+{
+    struct bytes rest = principal;
+    const bool has_scheme =
+        group_is_word(group_cut(&rest, '/'), "lockd:") && group_cut(&rest, '/').size == 0;
+    const struct bytes cell = group_cut(&rest, '/');
+    return has_scheme && group_is_word(group_cut(&rest, '/'), "replica") && rest.size > 0
+               ? cell
+               : bytes_of(NULL, 0);
+}
+
+/* Only a read replica's own cell can recognize it without a read-only certificate. */
+static bool is_own_read_replica(const struct service *s, struct bytes principal)
+{
+    const struct bytes cell = replica_cell(principal);
+    const struct group_map *map = lease_group_map(s->state);
+    const struct group_cell *own = map != NULL ? group_cell_by_id(map, s->cell_id) : NULL;
+    struct paxos_status status;
+    uint64_t id = 0;
+    if (own == NULL || !bytes_equal(own->name, cell)) {
+        return false;
+    }
+    for (size_t at = strlen("lockd:///replica/") + cell.size; at < principal.size; at++) {
+        id = 10 * id + (uint8_t)(principal.data[at] - '0');
+    }
+    paxos_status(s->paxos, s->now_ms, &status);
+    for (uint32_t i = 0; i < status.members->count; i++) {
+        if (status.members->member[i].id == id) {
+            return status.members->member[i].read_replica;
+        }
+    }
+    return false;
+}
+
+bool service_is_replica(const struct service *s, struct bytes principal)
+{
+    const struct bytes cell = replica_cell(principal);
+    return cell.size > 0 && group_has_cell(s, cell) && !is_own_read_replica(s, principal);
 }
 
 /* ------------------------------------------------------- routing directions */

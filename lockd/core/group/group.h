@@ -4,12 +4,12 @@
  * namespace.
  *
  *     group.c            recognises the group's names; adds routing directions to replies
- *     group_orders.c     handles "orders", the requests of the "mover" (the program that changes
+ *     orders.c           handles "orders", the requests of the "mover" (the program that changes
  *                        the shard map and migrates directories)
- *     group_timeouts.c   cancels the migrations of a mover that has stopped
+ *     timeouts.c         cancels the migrations of a mover that has stopped
  *
- * The replicated state decides which cell serves a name; see lease/group/group.h.  Callers test
- * `s->in_group` first, so a cell outside any group pays only for that branch.
+ * The replicated state decides which cell serves a name; see lease/group/group.h.  The rest of the
+ * core reaches this folder only through extensions.c.
  */
 #ifndef LOCKD_CORE_GROUP_GROUP_H
 #define LOCKD_CORE_GROUP_GROUP_H
@@ -29,6 +29,9 @@ bool group_has_alias(const struct service *s, struct bytes word);
 /* Returns true if `word` is the name of a cell in the current shard map or, during a map change, in
  * the next one. */
 bool group_has_cell(const struct service *s, struct bytes word);
+
+/* Returns CELL if the principal is lockd://CELL/replica/ID, and otherwise nothing. */
+struct bytes replica_cell(struct bytes principal);
 
 /* Returns true if this cell would answer a read of `path` now, rather than redirect or pause it. */
 bool group_serves(const struct service *s, struct bytes path);
@@ -66,7 +69,7 @@ enum lease_rc group_direct_root_list(struct service *s, struct service_reply *re
 void group_init(struct service *s);
 void group_destroy(struct service *s);
 
-/* ----------------------------------------------------------- group_orders.c */
+/* ----------------------------------------------------------------- orders.c */
 
 /* Handles a client's request OP_GROUP_TAKE, OP_GROUP_ORDER or OP_GROUP_QUERY. */
 void orders_request(struct service *s, const struct wire_request *request);
@@ -75,15 +78,9 @@ void orders_request(struct service *s, const struct wire_request *request);
  * mastership ends first. */
 void orders_queue_own(struct service *s, struct group_order order);
 
-/* Returns the step (the kind) of an encoded struct group_order, or 0 if it is malformed. */
-enum group_step order_step(struct bytes encoded);
-
 /* Returns true if executing `order` (an encoded struct group_order) makes the state grow, so that
  * it must be refused while disk space or memory is low. */
 bool order_grows(const struct service *s, struct bytes order);
-
-/* Returns true if executing `order` may change data that clients have cached. */
-bool order_concerns_caches(struct bytes order);
 
 /* These fill in the reply to a LEASE_CMD_GROUP that was just applied, and to a read-only query.
  * The reply's content is an encoded struct group_report. */
@@ -91,7 +88,7 @@ void order_answer(struct service *s, const struct lease_result *result,
                   struct service_reply *reply);
 void query_answer(struct service *s, struct bytes query, struct service_reply *reply);
 
-/* --------------------------------------------------------- group_timeouts.c */
+/* --------------------------------------------------------------- timeouts.c */
 
 /* These maintain the timeouts after which the master cancels an abandoned migration.  Call
  * orders_begin() when this replica starts to serve as master, orders_applied() after each command,

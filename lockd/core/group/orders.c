@@ -14,13 +14,13 @@
 #include "lockd/core/group/group.h"
 
 #include "lease/group/acl_copy.h"
-#include "lockd/core/commands/commands.h"
 #include "lockd/core/access/credentials.h"
-#include "lockd/core/group/gate.h"
 #include "lockd/core/access/operators.h"
+#include "lockd/core/commands/commands.h"
+#include "lockd/core/group/gate.h"
 #include "lockd/core/requests/reads.h"
+#include "lockd/core/requests/writes.h"
 #include "lockd/core/twophase/hold.h"
-#include "lockd/core/requests/txn.h"
 
 #include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
@@ -30,12 +30,6 @@ enum {
      * data; 128 covers the fixed fields. */
     SHORT_ORDER_MAX = 128 + GROUP_TOP_MAX + LEASE_PATH_MAX,
 };
-
-enum group_step order_step(struct bytes encoded)
-{
-    struct group_order order;
-    return group_order_decode(encoded, &order) ? order.step : (enum group_step)0;
-}
 
 static struct bytes encode_short(const struct group_order *order, uint8_t room[SHORT_ORDER_MAX])
 {
@@ -87,7 +81,7 @@ static void request_with_times(struct service *s, const struct wire_request *req
         order.freeze.free_bytes = s->level >= PAXOS_LEVEL_STEPS ? free_bytes : 0;
     }
     own.content = encode_short(&order, room);
-    commands_request(s, &own, bytes_of(NULL, 0));
+    write_request(s, &own, bytes_of(NULL, 0));
 }
 
 static void request_take(struct service *s, const struct wire_request *request)
@@ -124,7 +118,7 @@ static void request_order(struct service *s, const struct wire_request *request)
             request_with_times(s, request, order);
         }
     } else if (!hold_pauses_order(s, request, order.step)) {
-        commands_request(s, request, bytes_of(NULL, 0));
+        write_request(s, request, bytes_of(NULL, 0));
     }
 }
 
@@ -148,7 +142,7 @@ static bool may_order(const struct service *s, const struct wire_request *reques
 void orders_request(struct service *s, const struct wire_request *request)
 {
     /* A hold is part of a backup, so it needs the same right. */
-    if (request->method == OP_GROUP_QUERY && order_step(request->content) == GROUP_HOLD) {
+    if (request->method == OP_GROUP_QUERY && group_order_step(request->content) == GROUP_HOLD) {
         if (operators_admit_at_master(s, request)) {
             request_order(s, request);
         }
@@ -177,15 +171,6 @@ bool order_grows(const struct service *s, struct bytes order)
     return step == GROUP_EXPECT || step == GROUP_PIECE ||
            (step == GROUP_COPY_ACLS && lease_acls_only_added(s->state, decoded.acls.data)) ||
            (step == GROUP_SEAL && lease_group_map(s->state) == NULL);
-}
-
-bool order_concerns_caches(struct bytes order)
-{
-    struct group_order decoded;
-    const enum group_step step = group_order_decode(order, &decoded) ? decoded.step : 0;
-    return step == GROUP_FREEZE || step == GROUP_SEAL || step == GROUP_ASSIGN ||
-           (step == GROUP_COPY_ACLS && decoded.acls.data.size > ACL_CHANGES_HEAD) ||
-           step == GROUP_OPEN || step == GROUP_GIVE_UP;
 }
 
 /* ------------------------------------------------------------------ replies */

@@ -5,8 +5,6 @@
  */
 #include "lockd/core/group/status.h"
 
-#include "lockd/core/reports/status.h"
-
 #include "paxos/base/pure.h"
 
 /* A step of a map change or a migration.  `number` and `stage` together identify it. */
@@ -71,17 +69,17 @@ static void report_moves(const struct service *s, uint64_t now_ms, struct wire_s
     uint8_t room[LEASE_GROUP_REPORT_MAX];
     const struct group_report report = read_report(s, room);
     if (report.outgoing.phase != GROUP_IDLE) {
-        report_move(s, report_elapsed_ms(g->outgoing.since_ms, now_ms),
+        report_move(s, elapsed_ms(g->outgoing.since_ms, now_ms),
                     report.outgoing.phase == GROUP_PENDING ? "frozen" : "given",
                     report.outgoing.peer, r);
     }
     if (report.incoming.phase != GROUP_IDLE) {
-        report_move(s, report_elapsed_ms(g->incoming.since_ms, now_ms),
+        report_move(s, elapsed_ms(g->incoming.since_ms, now_ms),
                     report.incoming.phase == GROUP_PENDING ? "receiving" : "received",
                     report.incoming.peer, r);
     }
     if (report.announced_count > 0 && r->group_move.size == 0) {
-        report_move(s, report_elapsed_ms(g->announced.since_ms, now_ms), "announced",
+        report_move(s, elapsed_ms(g->announced.since_ms, now_ms), "announced",
                     report.announced_to, r);
     }
 }
@@ -99,11 +97,11 @@ void group_status_report(const struct service *s, uint64_t now_ms, struct wire_s
     r->reservations = twophase.reservations;
     r->decisions = twophase.decisions;
     if (lease_reservation_next(s->state, /* after= */ 0, &oldest)) {
-        r->reserved_ms = report_elapsed_ms(oldest.wall_ms, s->wall_ms);
+        r->reserved_ms = elapsed_ms(oldest.wall_ms, s->wall_ms);
         r->reserved_home = oldest.coordinator;
     }
     if (s->sealed) { /* Never 0, which stands for a build that doesn't report the age. */
-        r->group_sealed_ms = report_elapsed_ms(s->group_status->seal.since_ms, now_ms) + 1;
+        r->group_sealed_ms = elapsed_ms(s->group_status->seal.since_ms, now_ms) + 1;
     }
     if (s->in_group) {
         report_moves(s, now_ms, r);

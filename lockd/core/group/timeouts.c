@@ -98,7 +98,7 @@ void orders_applied(struct service *s, const struct lease_command *command)
     if (command->type != LEASE_CMD_GROUP) {
         return;
     }
-    const enum group_step step = order_step(command->order);
+    const enum group_step step = group_order_step(command->order);
     if (shows_mover(step)) {
         postpone_withdrawal(s);
     }

@@ -9,10 +9,9 @@
  */
 #include "lockd/core/replica/members.h"
 
-#include "lockd/core/commands/commands.h"
-#include "lockd/core/base/core.h"
 #include "lockd/core/access/operators.h"
-#include "lockd/core/requests/reads.h"
+#include "lockd/core/base/core.h"
+#include "lockd/core/base/hooks.h"
 
 #include "paxos/base/pure.h"
 
@@ -97,24 +96,6 @@ void members_request(struct service *s, const struct wire_request *request)
     *waiting = accepted;
     /* If no slot was open, paxos has already handed the mastership over. */
     service_update_mastership(s);
-}
-
-void members_configure(struct service *s, const struct wire_request *request)
-{
-    if (!operators_admit_at_master(s, request)) {
-        return;
-    }
-    if (s->level < PAXOS_LEVEL_SETTINGS) {
-        refuse(s, request, PAXOS_OLD_LEVEL);
-    } else {
-        struct bytes path = bytes_of(NULL, 0); /* Of the directory whose quota is set. */
-        if (request->name.size > 0 &&
-            !name_path(s, request->name, /* prefix= */ false, &path)) {
-            reply_to(s, request, SERVICE_BAD_NAME);
-            return;
-        }
-        commands_request(s, request, path);
-    }
 }
 
 static void answer(struct service *s, struct member_change *waiting,

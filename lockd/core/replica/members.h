@@ -9,9 +9,6 @@
 
 void members_request(struct service *s, const struct wire_request *request);
 
-/* Proposes a change of the cell's settings. */
-void members_configure(struct service *s, const struct wire_request *request);
-
 /* Answers the operator whose change is in force now. */
 void members_changed(struct service *s, const struct paxos_status *status, enum paxos_end end);
 

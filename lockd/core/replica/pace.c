@@ -14,7 +14,6 @@
 #include "lockd/core/replica/pace.h"
 
 #include "lease/effort.h"
-#include "lockd/core/commands/commands.h"
 #include "lockd/core/replica/tables.h"
 
 #include "paxos/base/pure.h"
@@ -47,7 +46,7 @@ static struct milestone milestone_at(const struct service *s, const struct paxos
 }
 
 /* Returns the number of entries applied. */
-static uint32_t apply_portion(struct service *s, const struct paxos_ready *ready)
+static uint32_t apply_portion(struct service *s, const struct paxos_ready *ready, pace_step *apply)
 {
     uint32_t count = 0;
     uint64_t work = 0;
@@ -57,7 +56,7 @@ static uint32_t apply_portion(struct service *s, const struct paxos_ready *ready
         /* The master encoded the entry, and its checksum was verified on its way here.  If it
          * can't be decoded, it contains a command that this build doesn't support.  To skip
          * that would make this state differ from those of the other replicas. */
-        const bool applied = entry_apply(s, entry);
+        const bool applied = apply(s, entry);
         assert(applied);
         (void)applied;
         work += lease_effort(s->state) - effort + entry->value.data.size / BYTES_PER_WORK;
@@ -65,12 +64,12 @@ static uint32_t apply_portion(struct service *s, const struct paxos_ready *ready
     return count;
 }
 
-void pace_apply(struct service *s, const struct paxos_ready *ready)
+void pace_apply(struct service *s, const struct paxos_ready *ready, pace_step *apply)
 {
     struct pacing *pace = s->pace;
     const paxos_slot before = lease_position(s->state).slot;
     const struct milestone latest = milestone_at(s, ready, before + ready->chosen_count);
-    const uint32_t count = apply_portion(s, ready);
+    const uint32_t count = apply_portion(s, ready, apply);
     const bool behind = count < ready->chosen_count;
     pace->caught_up = pace->behind && !behind;
     pace->behind = behind;

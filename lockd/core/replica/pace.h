@@ -10,8 +10,11 @@
 
 #include "lockd/core/base/core.h"
 
+/* Applies one entry.  False: it is malformed. */
+typedef bool pace_step(struct service *s, const struct paxos_entry *entry);
+
 /* Applies the first of the chosen entries, and defers the others. */
-void pace_apply(struct service *s, const struct paxos_ready *ready);
+void pace_apply(struct service *s, const struct paxos_ready *ready, pace_step *apply);
 bool pace_is_behind(const struct service *s);
 
 /* Must another turn follow at once?  Call after the turn's part of a checkpoint. */

@@ -13,9 +13,10 @@
 #include "lockd/core/replica/snapshots.h"
 
 #include "lease/loader/wrapper.h"
+#include "lockd/core/access/operators.h"
 #include "lockd/core/base/core.h"
 #include "lockd/core/base/exceeded.h"
-#include "lockd/core/access/operators.h"
+#include "lockd/core/base/hooks.h"
 #include "lockd/core/replica/tables.h"
 #include "lockd/core/replica/wrapped.h"
 

@@ -210,7 +210,7 @@ bool tables_copying(const struct service *s)
     return s->tables->copy.copying;
 }
 
-bool tables_due(const struct service *s)
+bool tables_due(const struct service *s, bool is_last)
 {
     if (s->tables->copy.outstanding || !s->tables->dirty) {
         return false;
@@ -218,8 +218,7 @@ bool tables_due(const struct service *s)
     const uint64_t due = due_bytes(s);
     return !tables_allow_changes(s) || lease_rows_bytes(s->state) >= due ||
            lease_rows_count(s->state) >= due / ROW_BYTES_MIN ||
-           s->now_ms >= s->tables->dirty_ms + SERVICE_SET_MS || s->tables->wanted ||
-           (is_handed_over(s) && !s->final_set);
+           s->now_ms >= s->tables->dirty_ms + SERVICE_SET_MS || s->tables->wanted || is_last;
 }
 
 /* Like table_grow() for a table whose elements aren't needed, but it doesn't round up. */

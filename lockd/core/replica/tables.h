@@ -12,7 +12,9 @@
 void tables_applied(struct service *s, const struct paxos_value *value);
 uint64_t tables_wake_ms(const struct service *s);
 void tables_hurry(struct service *s); /* If there are changes, a checkpoint is due at once. */
-bool tables_due(const struct service *s);
+
+/* `is_last`: the replica is about to stop, so any change makes a checkpoint due. */
+bool tables_due(const struct service *s, bool is_last);
 
 /* Copies changed rows, and returns the checkpoint once it has all.  NULL: the next turn must
  * continue.  Log rows up to `trim` may be deleted in the same transaction.  Borrowed until the

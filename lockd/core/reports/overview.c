@@ -8,10 +8,9 @@
 #include "lockd/core/reports/overview.h"
 
 #include "lockd/core/access/access.h"
-#include "lockd/core/base/exceeded.h"
 #include "lockd/core/access/operators.h"
-#include "lockd/core/reports/status.h"
-#include "lockd/core/requests/txn.h"
+#include "lockd/core/base/exceeded.h"
+#include "lockd/core/base/names.h"
 
 #include "paxos/base/pure.h"
 
@@ -201,7 +200,7 @@ static uint32_t list_names(const struct viewer *viewer, const struct lease_reser
             lease_reserved_name(viewer->s->state, r->number, i);
         if (access_read(viewer->s, viewer->principal, name.path) == LEASE_OK) {
             ret_names[count++] = (struct wire_reserved_name){
-                .name = report_name(viewer->s, name.path), .written = name.written};
+                .name = name_of_path(viewer->s, name.path), .written = name.written};
         }
     }
     *ret_count = count;
@@ -223,7 +222,7 @@ static void list_reservations(struct service *s, const struct viewer *viewer)
         struct wire_reservation *r = &o->reservations[count];
         *r = (struct wire_reservation){
             .home = found.coordinator,
-            .for_ms = report_elapsed_ms(found.wall_ms, o->answer.now_ms),
+            .for_ms = elapsed_ms(found.wall_ms, o->answer.now_ms),
             .label = found.label,
             .principal = found.principal,
             .names = o->names[count],
@@ -245,7 +244,7 @@ static struct wire_overview_claim claim_of(const struct lease_claim *claim, uint
         .label = claim->label,
         .principal = claim->principal,
         .mode = claim->mode,
-        .for_ms = report_elapsed_ms(claim->since_wall_ms, now_ms),
+        .for_ms = elapsed_ms(claim->since_wall_ms, now_ms),
         .delayed = claim->delayed,
     };
 }
@@ -258,7 +257,7 @@ static struct wire_overview_lock lock_of(struct service *s, const struct lease_l
         queue[i] = claim_of(&lock->waiters[i], now_ms);
     }
     struct wire_overview_lock listed = {
-        .name = report_name(s, bytes_of(lock->path, lock->path_size)),
+        .name = name_of_path(s, bytes_of(lock->path, lock->path_size)),
         .holders = lock->held,
         .waiters = lock->waiting,
         .has_holder = lock->has_holder,
@@ -298,7 +297,7 @@ static void list_quotas(struct service *s, const struct viewer *viewer, uint64_t
     uint32_t count = 0;
     while (viewer->sees_all && count < viewer->limit && lease_quota_next(s->state, &quota)) {
         quotas[count++] =
-            service_wire_quota(&quota, report_name(s, bytes_of(quota.path, quota.path_size)));
+            service_wire_quota(&quota, name_of_path(s, bytes_of(quota.path, quota.path_size)));
     }
     o->answer.quotas = quotas;
     o->answer.quotas_count = count;

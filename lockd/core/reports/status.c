@@ -1,40 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * status.c -- computes the result of cell.status, and the full names in the other reports.
- * overview.c computes the result of cell.overview, and session_list.c the result of session.list.
+ * status.c -- computes the result of cell.status.
  */
-#include "lockd/core/reports/status.h"
-
 #include "lease/znode/znode.h"
 #include "lockd/core/cache/caches.h"
 #include "lockd/core/group/gate.h"
 #include "lockd/core/group/status.h"
-#include "lockd/core/sessions/locks.h"
 #include "lockd/core/replica/members.h"
 #include "lockd/core/replica/orphan.h"
-#include "lockd/core/requests/read_levels.h"
 #include "lockd/core/replica/tables.h"
-#include "lockd/core/requests/txn.h"
+#include "lockd/core/requests/read_levels.h"
+#include "lockd/core/sessions/locks.h"
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/pure.h"
-
-struct bytes report_name(struct service *s, struct bytes path)
-{
-    static const char prefix[] = "/ls/";
-    const char *cell = s->group_name[0] != '\0' ? s->group_name : s->config.cell;
-    const size_t capacity = sizeof prefix + strlen(cell) + path.size;
-    struct writer name = writer_over(keep_bytes(s, capacity), capacity);
-    write_raw(&name, prefix, sizeof prefix - 1);
-    write_raw(&name, cell, strlen(cell));
-    if (path.size > 0) {
-        write_u8(&name, '/');
-        write_raw(&name, path.data, path.size);
-    }
-    return bytes_of(name.data, name.size);
-}
-
-/* --------------------------------------------------------------- cell.status */
 
 static void report_state(const struct service *s, struct service_status *status)
 {

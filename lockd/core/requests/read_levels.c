@@ -29,10 +29,10 @@
 
 #include "lockd/core/access/access.h"
 #include "lockd/core/base/core.h"
-#include "lockd/core/requests/lanes.h"
+#include "lockd/core/base/hooks.h"
 #include "lockd/core/replica/pace.h"
+#include "lockd/core/requests/lanes.h"
 #include "lockd/core/requests/reads.h"
-#include "lockd/core/twophase/twophase.h"
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/pure.h"
@@ -53,7 +53,6 @@ struct levels {
     bool check_all;    /* Check all reads in the next turn. */
     uint64_t revision; /* Lowest revision for which a read waits. */
     uint64_t until_ms; /* Earliest timeout of a read. */
-    uint64_t paused_ms; /* When this machine last seemed to have been paused; 0: never. */
 };
 
 struct level_read {
@@ -70,20 +69,10 @@ struct level_read {
 
 /* -------------------------------------------------------------------- pauses */
 
-void levels_paused(struct service *s)
-{
-    s->levels->paused_ms = s->now_ms;
-}
-
-bool levels_paused_since(const struct service *s, uint64_t since_ms)
-{
-    return s->levels->paused_ms >= since_ms;
-}
-
 /* A lease counts from a heartbeat.  One that was sent before the pause no longer counts. */
 bool levels_have_lease(const struct service *s, uint64_t now_ms)
 {
-    const uint64_t paused_ms = s->levels->paused_ms;
+    const uint64_t paused_ms = s->paused_ms;
     return (paused_ms == 0 || now_ms - paused_ms >= s->config.paxos.lease_ms) &&
            paxos_lease_valid(s->paxos, now_ms);
 }
@@ -169,7 +158,7 @@ void level_request(struct service *s, uint64_t now_ms, const struct wire_request
 bool levels_age(const struct service *s, uint64_t now_ms, uint64_t *ret_age_ms)
 {
     const uint64_t as_of_ms = pace_as_of_ms(s);
-    if (as_of_ms == 0 || levels_paused_since(s, as_of_ms)) {
+    if (as_of_ms == 0 || was_paused_since(s, as_of_ms)) {
         return false;
     }
     assert(as_of_ms <= now_ms);
@@ -245,7 +234,7 @@ static void answer(struct service *s, const struct view *view, const struct leve
         reply_add(s, read->client, read->tag, read->op, SERVICE_NOT_MASTER);
         return;
     }
-    if (r->level <= WIRE_LEASE && s->in_group && parked_take(s, read, r->names)) {
+    if (r->level <= WIRE_LEASE && hook_holds_read(s, read, r->names)) {
         return;
     }
     struct service_reply *reply =

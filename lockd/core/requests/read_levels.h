@@ -25,12 +25,6 @@ bool levels_must_defer(struct service *s, const struct pending_read *read, const
 bool levels_defer(struct service *s, const struct pending_read *read, const uint8_t *names);
 bool levels_have_deferred(const struct service *s);
 
-/* See service_paused(). */
-void levels_paused(struct service *s);
-
-/* Has there been a pause at or after this time?  Then the clock can't measure how long ago it
- * is. */
-bool levels_paused_since(const struct service *s, uint64_t since_ms);
 bool levels_have_lease(const struct service *s, uint64_t now_ms);
 void levels_keep_principals(struct service *s); /* See access_principal(). */
 uint64_t levels_wake_ms(const struct service *s);

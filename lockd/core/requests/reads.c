@@ -11,29 +11,22 @@
  */
 #include "lockd/core/requests/reads.h"
 
-#include "lease/znode/operator.h"
 #include "lockd/core/access/access.h"
-#include "lockd/core/cache/caches.h"
-#include "lockd/core/base/core.h"
-#include "lockd/core/base/exceeded.h"
-#include "lockd/core/group/group.h"
-#include "lockd/core/requests/leader.h"
-#include "lockd/core/sessions/locks.h"
 #include "lockd/core/access/operators.h"
+#include "lockd/core/base/core.h"
+#include "lockd/core/base/hooks.h"
 #include "lockd/core/base/queue.h"
+#include "lockd/core/cache/caches.h"
+#include "lockd/core/requests/leader.h"
 #include "lockd/core/requests/read_levels.h"
+#include "lockd/core/sessions/locks.h"
 #include "lockd/core/sessions/session_list.h"
 #include "lockd/core/sessions/sessions.h"
-#include "lockd/core/twophase/twophase.h"
-#include "lockd/core/requests/txn.h"
-#include "lockd/core/znode/orders.h"
 
 #include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
 enum {
-    READ_NAME_BYTES = 128,                    /* Space for names per waiting read, on
-                                               * average. */
     READ_TURN_BYTES = 4 * 1024 * 1024,        /* Content returned in one turn, beyond the
                                                * first file. */
     READ_TURN_CHILDREN = 16 * LEASE_LIST_MAX, /* Children listed in one turn. */
@@ -42,15 +35,9 @@ enum {
     CHANGE_BYTES = 64, /* To read a change from the history costs as much as this content. */
 };
 
+/* What this turn's answers have used.  A turn is limited so that the event loop doesn't take too
+ * long to print them. */
 struct reads {
-    struct pending_read *reads; /* Ring of `capacity`.  Like `names`, it restarts when empty. */
-    uint32_t capacity;
-    uint32_t first;
-    uint32_t count;
-    struct byte_ring names; /* Of the reads, in the same order. */
-
-    /* Used in this turn.  A turn is limited so that the event loop doesn't take too long to
-     * print the answers. */
     struct lease_child *children; /* READ_TURN_CHILDREN elements. */
     uint32_t children_used;
     size_t content_bytes;
@@ -58,121 +45,7 @@ struct reads {
     uint32_t sessions_work; /* See session_list_answer(). */
 };
 
-/* ------------------------------------------------------------------- names */
-
-static bool is_this_cell(const struct service *s, struct bytes word)
-{
-    static const char local[] = "local";
-    return bytes_equal(word, bytes_of(local, sizeof local - 1)) ||
-           bytes_equal(word, bytes_of(s->config.cell, strlen(s->config.cell))) ||
-           (s->in_group && group_has_alias(s, word));
-}
-
-/* The name of a numbered node may end with a slash, before its number. */
-static bool is_path(struct bytes path, bool prefix)
-{
-    if (prefix && path.size > 0 && path.data[path.size - 1] == '/') {
-        path.size--;
-    }
-    return path.size == 0 ? prefix : lease_path_check(path) == LEASE_OK;
-}
-
-/* Splits /ls/<cell>/<path>.  `ret_path->data` is NULL for the root.  False: it is invalid. */
-static inline bool split_name(struct bytes name, bool prefix, struct bytes *ret_cell,
-                              struct bytes *ret_path)
-{
-    static const char names[] = "/ls/";
-    const size_t names_size = sizeof names - 1;
-    if (name.size < names_size || memcmp(name.data, names, names_size) != 0) {
-        return false;
-    }
-    *ret_path = bytes_of(name.data + names_size, name.size - names_size);
-    *ret_cell = group_cut(ret_path, '/');
-    return ret_path->data == NULL || is_path(*ret_path, prefix);
-}
-
-bool name_path(const struct service *s, struct bytes name, bool prefix, struct bytes *ret_path)
-{
-    struct bytes cell, path;
-    if (!split_name(name, prefix, &cell, &path) || !is_this_cell(s, cell)) {
-        return false;
-    }
-    *ret_path = path;
-    return true;
-}
-
-bool txn_first_path(const struct service *s, const struct wire_txn *txn, struct bytes *ret_path)
-{
-    const struct wire_request *first = txn->then_count > 0 ? txn->then : txn->otherwise;
-    return name_path(s, first->name, first->sequential, ret_path);
-}
-
-/* Whether the name is wrong only in its cell, which a newer state may know from a group. */
-static bool is_of_unknown_cell(const struct service *s, struct bytes name)
-{
-    struct bytes cell, path;
-    return split_name(name, /* prefix= */ true, &cell, &path) && group_name_valid(cell) &&
-           !is_this_cell(s, cell);
-}
-
-/* Whether this replica may refuse the name of an unknown cell from its own state, which may lag.
- * The followers of a group never may.  A present or former master may only if the request accepts
- * an old state, because its clients expect the newest. */
-static bool refuses_at_once(const struct service *s, const struct wire_request *request)
-{
-    const bool accepts_old =
-        operation_is(request->method, OP_HAS_LEVEL) && request->level >= WIRE_SEQUENTIAL;
-    return s->epoch != 0 ? accepts_old : !s->in_group && (accepts_old || !s->was_master);
-}
-
 /* ---------------------------------------------------------------- requests */
-
-static struct pending_read *read_at(const struct reads *q, uint32_t index)
-{
-    assert(index < q->count);
-    return &q->reads[((uint64_t)q->first + index) % q->capacity];
-}
-
-/* Appends a read, with `bytes` bytes for names.  NULL: the queue is full. */
-static struct pending_read *read_push(struct reads *q, size_t bytes, uint8_t **ret_names)
-{
-    if (q->count == q->capacity) {
-        return NULL;
-    }
-    *ret_names = byte_ring_push(&q->names, bytes);
-    if (*ret_names == NULL) {
-        return NULL;
-    }
-    q->count++;
-    return read_at(q, q->count - 1);
-}
-
-/* Appends a request, to be answered after a round that begins now or later.  NULL: the request
- * is already answered with an error. */
-static struct pending_read *read_queue(struct service *s, uint64_t now_ms,
-                                       const struct wire_request *request, size_t bytes,
-                                       uint8_t **ret_names)
-{
-    uint64_t round = 0;
-    if (s->epoch == 0 || s->closing ||
-        paxos_confirm(s->paxos, now_ms, /* urgent= */ true, &round) != PAXOS_OK) {
-        reply_to(s, request, SERVICE_NOT_MASTER);
-        return NULL;
-    }
-    struct pending_read *read = read_push(s->reads, bytes, ret_names);
-    if (read == NULL) {
-        reply_to(s, request, SERVICE_OVERLOADED);
-        return NULL;
-    }
-    *read = (struct pending_read){
-        .client = request->caller.client,
-        .tag = request->caller.tag,
-        .round = round,
-        .epoch = s->epoch,
-        .op = (uint8_t)request->method,
-    };
-    return read;
-}
 
 static uint32_t page_limit(uint32_t limit)
 {
@@ -189,10 +62,7 @@ static void copy_bytes(uint8_t *to, struct bytes from)
 /* The text that is stored after the path. */
 static struct bytes second_name(const struct wire_request *request)
 {
-    return request->method == OP_NODE_LIST      ? request->after
-           : request->method == OP_SESSION_LIST ? request->owner
-           : request->method == OP_ZNODE_QUERY  ? request->after
-                                            : bytes_of(NULL, 0);
+    return request->method == OP_SESSION_LIST ? request->owner : request->after;
 }
 
 size_t read_names_size(const struct wire_request *request, struct bytes path)
@@ -227,10 +97,7 @@ void read_fill(struct service *s, struct pending_read *read,
     }
     copy_bytes(names, path);
     copy_bytes(names + path.size, after);
-    if (s->in_group && request->level <= WIRE_LEASE && request->method != OP_GROUP_QUERY &&
-        request->method != OP_ZNODE_QUERY) {
-        twophase_read_arrived(s, path);
-    }
+    hook_read_arrived(s, request, path);
 }
 
 void read_request(struct service *s, uint64_t now_ms, const struct wire_request *request,
@@ -246,41 +113,11 @@ void read_request(struct service *s, uint64_t now_ms, const struct wire_request 
     }
     uint8_t *names;
     struct pending_read *read =
-        read_queue(s, now_ms, request, read_names_size(request, path), &names);
+        read_queue_add(s, now_ms, request, read_names_size(request, path), &names);
     if (read != NULL) {
         read_fill(s, read, request, path, names);
         const bool cacheable = request->method == OP_NODE_GET || request->method == OP_NODE_STAT;
         read->caching_session = request->cache && cacheable ? request->session : 0;
-    }
-}
-
-void read_denied(struct service *s, uint64_t now_ms, const struct wire_request *request)
-{
-    uint8_t *names;
-    struct pending_read *read = read_queue(s, now_ms, request, /* bytes= */ 0, &names);
-    if (read != NULL) {
-        read->denied_session = request->session;
-    }
-}
-
-void name_refuse(struct service *s, const struct wire_request *request, struct bytes name,
-                 bool quote)
-{
-    if (!is_of_unknown_cell(s, name) || refuses_at_once(s, request)) {
-        struct service_reply *reply = reply_to(s, request, SERVICE_BAD_NAME);
-        if (quote) {
-            reply->refused_path = keep_copy(s, name);
-            exceeded_by_name(s, name, reply);
-        }
-        return;
-    }
-    uint8_t *names;
-    name.size = quote ? name.size : 0;
-    struct pending_read *read = read_queue(s, s->now_ms, request, name.size, &names);
-    if (read != NULL) {
-        read->bad_name = true;
-        read->path_size = (uint16_t)name.size;
-        copy_bytes(names, name);
     }
 }
 
@@ -338,7 +175,7 @@ static enum lease_rc answer_list(struct service *s, const struct pending_read *r
                                  struct bytes path, struct bytes after,
                                  struct service_reply *reply)
 {
-    if (s->in_group && path.size == 0 && group_direct_root_list(s, reply) != LEASE_OK) {
+    if (path.size == 0 && !hook_lists_root(s, reply)) {
         return LEASE_PAUSED;
     }
     struct lease_child *children = s->reads->children + s->reads->children_used;
@@ -406,17 +243,12 @@ static enum lease_rc answer_op(struct service *s, const struct pending_read *rea
     if (read->op == OP_SESSION_LIST) {
         return session_list_answer(s, read, path, after, reply, &s->reads->sessions_work);
     }
-    if (read->op == OP_GROUP_QUERY) {
-        query_answer(s, path, reply);
-        s->reads->content_bytes += GROUP_MESSAGE_MAX;
+    if (operation_is(read->op, OP_IS_EXTENSION)) {
+        s->reads->content_bytes +=
+            hook_answer_query(s, read->op, bytes_of(path.data, path.size + after.size), reply);
         return LEASE_OK;
     }
-    if (read->op == OP_ZNODE_QUERY) {
-        znode_orders_answer_query(s, bytes_of(path.data, path.size + after.size), reply);
-        s->reads->content_bytes += ZNODE_MESSAGE_MAX;
-        return LEASE_OK;
-    }
-    const enum lease_rc here = s->in_group ? group_direct(s, path, reply) : LEASE_OK;
+    const enum lease_rc here = hook_direct(s, path, reply);
     if (here != LEASE_OK) {
         return here;
     }
@@ -457,7 +289,7 @@ struct service_reply *read_answer(struct service *s, const struct pending_read *
         reply->outcome = SERVICE_REFUSED;
     }
     if (read->caching_session != 0 && (reply->rc == LEASE_OK || reply->rc == LEASE_NO_NODE) &&
-        (!s->in_group || group_may_cache(s, path))) {
+        hook_may_cache(s, path)) {
         reply->cached =
             cache_grant(s, read->client, read->caching_session, path, &reply->cache_number);
     }
@@ -483,11 +315,10 @@ bool read_passes(struct service *s, const struct pending_read *read, const uint8
 
 bool read_fits(const struct service *s, const struct pending_read *read)
 {
-    switch (read->op) {
-    case OP_NODE_GET:
-    case OP_GROUP_QUERY:
-    case OP_ZNODE_QUERY:
+    if (read->op == OP_NODE_GET || operation_is(read->op, OP_IS_EXTENSION)) {
         return s->reads->content_bytes < READ_TURN_BYTES + s->reads->passed_bytes;
+    }
+    switch (read->op) {
     case OP_NODE_LIST:
         return READ_TURN_CHILDREN - s->reads->children_used >= read->limit;
     case OP_LOCK_LIST:
@@ -512,14 +343,6 @@ void reads_recycle(struct service *s)
     s->reads->sessions_work = 0;
 }
 
-static void drop_oldest(struct reads *q)
-{
-    const struct pending_read *read = read_at(q, 0);
-    byte_ring_drop(&q->names, (size_t)read->path_size + read->after_size);
-    q->count--;
-    q->first = q->count == 0 || q->first + 1 == q->capacity ? 0 : q->first + 1;
-}
-
 /* False: the read must stay in the queue. */
 static bool answer_or_defer(struct service *s, const struct pending_read *read,
                             const uint8_t *names)
@@ -528,7 +351,7 @@ static bool answer_or_defer(struct service *s, const struct pending_read *read,
         answer_bad_name(s, read, names);
     } else if (levels_must_defer(s, read, names)) {
         return levels_defer(s, read, names);
-    } else if (!(s->in_group && parked_take(s, read, names))) {
+    } else if (!hook_holds_read(s, read, names)) {
         read_answer(s, read, names);
     }
     return true;
@@ -536,9 +359,9 @@ static bool answer_or_defer(struct service *s, const struct pending_read *read,
 
 bool reads_answer(struct service *s, uint64_t confirmed)
 {
-    const struct byte_ring *names = &s->reads->names;
-    while (s->reads->count > 0) {
-        const struct pending_read *read = read_at(s->reads, 0);
+    const struct byte_ring *names = &s->read_queue->names;
+    while (s->read_queue->count > 0) {
+        const struct pending_read *read = read_queue_at(s->read_queue, 0);
         assert(read->epoch == s->epoch);
         if (read->round > confirmed) {
             break;
@@ -546,77 +369,34 @@ bool reads_answer(struct service *s, uint64_t confirmed)
         if (read->op != 0 && !answer_or_defer(s, read, names->data + names->first)) {
             return false;
         }
-        drop_oldest(s->reads);
+        read_queue_drop(s->read_queue);
     }
     return true;
 }
 
-void reads_lost(struct service *s)
-{
-    while (s->reads->count > 0) {
-        const struct pending_read *read = read_at(s->reads, 0);
-        if (read->op != 0) {
-            reply_not_master(s, read->client, read->tag, read->op);
-        }
-        drop_oldest(s->reads);
-    }
-}
-
-void reads_forget(struct service *s)
-{
-    for (uint32_t i = 0; i < s->reads->count; i++) {
-        struct pending_read *read = read_at(s->reads, i);
-        if (has_disconnected(s, read->client)) {
-            read->op = 0;
-        }
-    }
-}
-
 void reads_keep_principals(struct service *s)
 {
-    for (uint32_t i = 0; i < s->reads->count; i++) {
-        access_keep(s, read_at(s->reads, i)->principal);
+    for (uint32_t i = 0; i < s->read_queue->count; i++) {
+        access_keep(s, read_queue_at(s->read_queue, i)->principal);
     }
 }
 
 bool reads_wait(const struct service *s)
 {
-    return s->reads->count > 0 || levels_have_deferred(s);
-}
-
-static size_t names_size(const struct service *s)
-{
-    return (size_t)s->config.reads_max * READ_NAME_BYTES + LEASE_PATH_MAX + LEASE_COMPONENT_MAX;
+    return s->read_queue->count > 0 || levels_have_deferred(s);
 }
 
 void reads_init(struct service *s)
 {
     struct reads *q = module_new(s, sizeof *q);
     s->reads = q;
-    q->capacity = s->config.reads_max;
-    q->reads = table_new(s, q->capacity, sizeof *q->reads);
-    q->names.capacity = names_size(s);
-    q->names.data = table_new(s, q->names.capacity, 1);
     q->children = table_new(s, READ_TURN_CHILDREN, sizeof *q->children);
 }
 
 void reads_free(struct service *s)
 {
     struct reads *q = s->reads;
-    table_free(s, q->reads, q->capacity, sizeof *q->reads);
-    table_free(s, q->names.data, q->names.capacity, 1);
     table_free(s, q->children, READ_TURN_CHILDREN, sizeof *q->children);
     module_free(s, q, sizeof *q);
 }
 
-void reads_check(const struct service *s)
-{
-    size_t bytes = 0;
-    for (uint32_t i = 0; i < s->reads->count; i++) {
-        const struct pending_read *read = read_at(s->reads, i);
-        assert(read->epoch == s->epoch);
-        bytes += (size_t)read->path_size + read->after_size;
-    }
-    assert(bytes == s->reads->names.used);
-    assert(s->reads->count > 0 || s->reads->first == 0);
-}

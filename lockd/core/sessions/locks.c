@@ -9,9 +9,9 @@
 #include "lockd/core/sessions/locks.h"
 
 #include "lockd/core/access/access.h"
-#include "lockd/core/commands/commands.h"
 #include "lockd/core/base/core.h"
-#include "lockd/core/group/group.h"
+#include "lockd/core/base/hooks.h"
+#include "lockd/core/commands/commands.h"
 #include "lockd/core/sessions/waiting.h"
 
 #include "paxos/base/pure.h"
@@ -114,7 +114,7 @@ void locks_settled(struct service *s, const struct lease_at *at)
         reply->mode = wait.mode;
         reply->session = one->session;
         if (reply->rc == LEASE_MOVED) {
-            group_direct(s, wait.path, reply);
+            hook_direct(s, wait.path, reply);
         }
     }
 }

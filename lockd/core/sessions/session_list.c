@@ -10,8 +10,7 @@
 
 #include "lease/group/group.h"
 #include "lockd/core/access/access.h"
-#include "lockd/core/reports/status.h"
-#include "lockd/core/requests/txn.h"
+#include "lockd/core/base/names.h"
 
 #include "paxos/base/pure.h"
 
@@ -38,7 +37,7 @@ static void add_claim(void *context, struct bytes path, const struct lease_claim
     if (page->read->sees_all || access_lock(page->s, page->read->principal, path)) {
         page->paths_bytes += path.size;
         page->claims[page->claims_count++] =
-            (struct wire_session_lock){.name = report_name(page->s, path),
+            (struct wire_session_lock){.name = name_of_path(page->s, path),
                                        .mode = claim->mode,
                                        .delay_ms = claim->delay_ms,
                                        .held = claim->held};

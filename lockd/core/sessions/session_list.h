@@ -5,7 +5,7 @@
 #ifndef LOCKD_CORE_SESSIONS_SESSION_LIST_H
 #define LOCKD_CORE_SESSIONS_SESSION_LIST_H
 
-#include "lockd/core/requests/reads.h"
+#include "lockd/core/base/read_queue.h"
 
 /* A page ends after it has looked at this many sessions and claims, and no page begins in a
  * turn that has. */

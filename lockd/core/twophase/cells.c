@@ -9,8 +9,6 @@
  */
 #include "lockd/core/twophase/internal.h"
 
-#include "lockd/core/requests/txn.h"
-
 #include "paxos/base/pure.h"
 
 enum {

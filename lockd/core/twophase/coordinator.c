@@ -17,10 +17,8 @@
  */
 #include "lockd/core/twophase/internal.h"
 
-#include "lockd/core/cache/caches.h"
 #include "lockd/core/commands/commands.h"
-#include "lockd/core/base/exceeded.h"
-#include "lockd/core/requests/txn.h"
+#include "lockd/core/requests/explain.h"
 
 #include "paxos/base/pure.h"
 
@@ -381,7 +379,7 @@ static void answer_client(struct service *s, const struct coordinated_txn *txn,
         reply->txn_body = txn->outline.size > 0 ? keep_copy(s, owned_bytes(txn->outline))
                                                 : lease_empty_txn_body();
         reply->results = keep_copy(s, result->results);
-        exceeded_by_command(s, /* command= */ NULL, reply);
+        explain_limit(s, /* command= */ NULL, reply);
         return;
     }
     precedence_refuse(s, txn->rank.key,
@@ -469,7 +467,7 @@ static void tick_txn(struct service *s, struct coordinated_txn *txn)
      * clients' caches.  Report the request as blocked, so that the server keeps reading further
      * requests from the client's connection. */
     if (txn->requester.op != 0) {
-        caches_note_held(s, &txn->requester);
+        reply_is_held(s, txn->requester.client, txn->requester.tag);
     }
     if (txn->phase == TWOPHASE_COMMITTED) {
         decisions_deliver(s, txn);

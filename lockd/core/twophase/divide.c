@@ -14,11 +14,10 @@
  */
 #include "lockd/core/twophase/internal.h"
 
+#include "lockd/core/base/names.h"
 #include "lockd/core/commands/commands.h"
 #include "lockd/core/group/group.h"
-#include "lockd/core/requests/reads.h"
 #include "lockd/core/twophase/hold.h"
-#include "lockd/core/requests/txn.h"
 
 #include "paxos/base/pure.h"
 

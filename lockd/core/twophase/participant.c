@@ -10,7 +10,6 @@
 #include "lockd/core/twophase/internal.h"
 
 #include "lockd/core/commands/commands.h"
-#include "lockd/core/requests/txn.h"
 
 #include "paxos/base/pure.h"
 

@@ -6,15 +6,13 @@
  */
 #include "lockd/core/twophase/internal.h"
 
-#include "lockd/core/cache/caches.h"
-#include "lockd/core/commands/commands.h"
 #include "lockd/core/access/credentials.h"
+#include "lockd/core/access/operators.h"
+#include "lockd/core/access/shortage.h"
+#include "lockd/core/commands/commands.h"
 #include "lockd/core/group/gate.h"
 #include "lockd/core/group/group.h"
-#include "lockd/core/access/operators.h"
 #include "lockd/core/requests/reads.h"
-#include "lockd/core/access/shortage.h"
-#include "lockd/core/requests/txn.h"
 
 #include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"

@@ -5,8 +5,8 @@
  *
  * The cells' masters drive the protocol, so a client that dies blocks nothing.  All state in this
  * folder is in memory and is dropped when the replica stops being master; the next master continues
- * from the stored records of lease/twophase/twophase.h.  On hot paths, callers test `s->in_group`
- * first, so that a cell outside any group pays nothing.
+ * from the stored records of lease/twophase/twophase.h.  The rest of the core reaches this folder
+ * only through extensions.c.
  *
  * Messages go to the client ports of the other cells.  The map has these endpoints already, the
  * client library can find a master there, and peer ports stay private to one cell.

@@ -9,9 +9,9 @@
 
 #include "lockd/core/access/access.h"
 #include "lockd/core/access/budgets.h"
+#include "lockd/core/access/shortage.h"
 #include "lockd/core/base/core.h"
 #include "lockd/core/base/exceeded.h"
-#include "lockd/core/access/shortage.h"
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/pure.h"

@@ -22,9 +22,7 @@
  */
 #include "lockd/core/watch/watch.h"
 
-#include "lockd/core/cache/caches.h"
 #include "lockd/core/base/core.h"
-#include "lockd/core/requests/read_levels.h"
 
 #include "paxos/base/shares.h"
 #include "paxos/base/pure.h"
@@ -202,7 +200,7 @@ static void delay(struct service *s, struct watcher *c, const struct service_rep
         await_first(s, c);
     }
     if (c->delayed_bytes <= DELAYED_UNCOUNTED_BYTES) {
-        caches_note_held(s, &(struct pending){.client = reply->client, .tag = reply->tag});
+        reply_is_held(s, reply->client, reply->tag);
     }
 }
 
@@ -266,7 +264,7 @@ static void release_first(struct service *s, struct watcher *c)
     struct delayed_reply *delayed = take_first(s, c);
     struct service_reply *reply = &delayed->reply;
     if (reply->has_age && reply->level != WIRE_LEASE) {
-        reply->has_age = !levels_paused_since(s, delayed->since_ms);
+        reply->has_age = !was_paused_since(s, delayed->since_ms);
         reply->age_ms = reply->has_age ? reply->age_ms + (s->now_ms - delayed->since_ms) : 0;
     }
     *reply_add(s, reply->client, reply->tag, reply->op, reply->outcome) = *reply;

@@ -18,7 +18,7 @@
 #include "lockd/core/watch/watch.h"
 
 #include "lockd/core/base/core.h"
-#include "lockd/core/group/group.h"
+#include "lockd/core/base/hooks.h"
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/pure.h"
@@ -31,7 +31,7 @@ bool watch_covers_all_cells(const struct service *s, struct bytes path, uint8_t 
 bool watch_is_stray(const struct service *s, const struct watch *w)
 {
     return watch_covers_all_cells(s, watch_path(w), w->interest->target->scope) ||
-           !group_serves(s, watch_path(w));
+           !hook_serves(s, watch_path(w));
 }
 
 /* Returns true if the top-level name exists in this cell, and already existed at the time of

@@ -24,7 +24,6 @@
 #include "lockd/core/watch/watches.h"
 
 #include "paxos/base/hash.h"
-#include "lockd/core/znode/hooks.h"
 #include "paxos/base/pure.h"
 
 /* -------------------------------------------------------------------- table */
@@ -123,11 +122,8 @@ void watcher_queue(struct service *s, struct watcher *c, bool newcomer)
     }
 }
 
-void service_slow(struct service *s, uint64_t client, bool slow)
+void watches_set_slow(struct service *s, uint64_t client, bool slow)
 {
-    if (SERVES_ZOOKEEPER(s) && zookeeper_slow(s, client, slow)) {
-        return;
-    }
     struct watcher *c = slow ? watcher_make(s, client) : watcher_find(s, client);
     if (c == NULL || c->slow == slow) {
         return;

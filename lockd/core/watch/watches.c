@@ -10,13 +10,13 @@
  * If watches outlived their connection, the limit on connections wouldn't bound their memory.
  * Clients would still have to set them again after a failover.
  */
-#include "lockd/core/watch/watch.h"
+#include "lockd/core/watch/watches.h"
 
 #include "lockd/core/access/access.h"
 #include "lockd/core/base/core.h"
-#include "lockd/core/group/group.h"
-#include "lockd/core/requests/reads.h"
-#include "lockd/core/watch/watches.h"
+#include "lockd/core/base/hooks.h"
+#include "lockd/core/base/names.h"
+#include "lockd/core/watch/watch.h"
 
 #include "paxos/base/pure.h"
 
@@ -288,7 +288,7 @@ static uint64_t set_watch(struct service *s, const struct watch_page *page,
                           const struct page_watch *from, struct bytes path)
 {
     watch_delete(s, page->asker.client, from->watch);
-    const bool served = group_serves(s, path);
+    const bool served = hook_serves(s, path);
     const uint64_t start = start_of(s, served ? from->from : LEASE_ANY);
     struct watcher *c = watcher_make(s, page->asker.client);
     watcher_rewind(s, c, start);
@@ -341,11 +341,11 @@ static enum lease_rc page_check(struct service *s, const struct watch_page *page
         if (watch_covers_all_cells(s, path, from->scope)) {
             return LEASE_SEVERAL_TOP_NAMES;
         }
-        if (from->has_cursor && !group_serves(s, path)) {
+        if (from->has_cursor && !hook_serves(s, path)) {
             *ret_path = path;
             return LEASE_MOVED;
         }
-        if (lease_has_no_acls(s->state) || !group_serves(s, path)) {
+        if (lease_has_no_acls(s->state) || !hook_serves(s, path)) {
             continue;
         }
         const struct bytes acl = lease_acl_at(s->state, path, LEASE_READ);
@@ -369,7 +369,7 @@ static void set_page(struct service *s, const struct watch_page *page, int64_t *
     if (rc != LEASE_OK) {
         struct service_reply *reply =
             reply_from_state(s, page->asker.client, page->asker.tag, OP_WATCH_ADD, rc);
-        reply->rc = rc == LEASE_MOVED ? group_direct(s, elsewhere, reply) : rc;
+        reply->rc = rc == LEASE_MOVED ? hook_direct(s, elsewhere, reply) : rc;
         return;
     }
     const uint64_t revision = lease_position(s->state).revision;

@@ -41,6 +41,7 @@ void events_forget(struct service *s);
 void watches_begin(struct service *s);
 void watchers_lost(struct service *s);
 void watches_forget(struct service *s, uint64_t client);
+void watches_set_slow(struct service *s, uint64_t client, bool slow); /* See service_slow(). */
 void watches_keep_principals(struct service *s); /* See access_principal(). */
 void watchers_init(struct service *s);
 void watchers_free(struct service *s);

@@ -4,7 +4,6 @@
  *
  * Replies and events share one buffer for each connection, in the order of the state's changes.
  */
-#include "lockd/core/requests/txn.h"
 #include "lockd/core/znode/internal.h"
 
 #include "paxos/base/min_max.h"

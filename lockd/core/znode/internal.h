@@ -14,7 +14,7 @@
 #ifndef LOCKD_CORE_ZNODE_INTERNAL_H
 #define LOCKD_CORE_ZNODE_INTERNAL_H
 
-#include "lockd/core/znode/hooks.h"
+#include "lockd/core/znode/port.h"
 #include "lockd/core/znode/zookeeper.h"
 #include "paxos/base/heap.h"
 #include "paxos/base/list.h"

@@ -5,10 +5,9 @@
 #include "lockd/core/znode/orders.h"
 
 #include "lease/znode/operator.h"
-#include "lockd/core/commands/commands.h"
 #include "lockd/core/access/operators.h"
 #include "lockd/core/requests/reads.h"
-#include "lockd/core/requests/txn.h"
+#include "lockd/core/requests/writes.h"
 
 #include "paxos/base/pure.h"
 
@@ -41,7 +40,7 @@ void znode_orders_request(struct service *s, const struct wire_request *request)
     } else if (s->level < PAXOS_LEVEL_ZNODES) {
         reply_to(s, request, SERVICE_NOT_POSSIBLE)->members_rc = PAXOS_OLD_LEVEL;
     } else {
-        commands_request(s, request, bytes_of(NULL, 0));
+        write_request(s, request, bytes_of(NULL, 0));
     }
 }
 

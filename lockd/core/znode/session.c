@@ -8,8 +8,8 @@
  * next round well before, so a busy connection never waits for one.
  */
 #include "lockd/core/access/budgets.h"
-#include "lockd/core/commands/commands.h"
 #include "lockd/core/access/shortage.h"
+#include "lockd/core/commands/commands.h"
 #include "lockd/core/znode/internal.h"
 
 #include "paxos/base/min_max.h"

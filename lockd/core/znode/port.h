@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * hooks.h -- what the rest of the service calls for ZooKeeper's clients, if SERVES_ZOOKEEPER().
+ * port.h -- what extensions.c and reports/ call for ZooKeeper's clients, if SERVES_ZOOKEEPER().
  */
-#ifndef LOCKD_CORE_ZNODE_HOOKS_H
-#define LOCKD_CORE_ZNODE_HOOKS_H
+#ifndef LOCKD_CORE_ZNODE_PORT_H
+#define LOCKD_CORE_ZNODE_PORT_H
 
 #include "lockd/core/base/core.h"
 
