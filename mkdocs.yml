@@ -8,7 +8,7 @@ theme:
   nav_style: dark
   highlightjs: false # It would be loaded from another site.
 hooks:
-  - tools/dev/site_hooks.py
+  - tools/dev/manual/site_hooks.py
 extra_css:
   - site.css
 markdown_extensions:

@@ -104,6 +104,6 @@ lockcheck_exe = executable('lockcheck', 'check/lockcheck.c', 'check/lockcheck_re
 # docs/openrpc.json is a copy of what this program prints, and a lint test compares the two.
 if meson.can_run_host_binaries()
   openrpc_json = custom_target(output: 'openrpc.json', capture: true, build_by_default: false,
-    command: executable('openrpc', 'dev/openrpc.c', include_directories: root,
+    command: executable('openrpc', 'dev/manual/openrpc.c', include_directories: root,
                         link_with: wire_lib, dependencies: jansson, build_by_default: false))
 endif

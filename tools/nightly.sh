@@ -22,8 +22,8 @@ set -uo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 export LOCKD_NO_CACHE=1
-# shellcheck source=tools/dev/need.sh
-. "$root/tools/dev/need.sh"
+# shellcheck source=tools/dev/lib/need.sh
+. "$root/tools/dev/lib/need.sh"
 
 minutes=1000000
 jobs=$(nproc)

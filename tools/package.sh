@@ -18,8 +18,8 @@
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-# shellcheck source=tools/dev/need.sh
-. "$root/tools/dev/need.sh"
+# shellcheck source=tools/dev/lib/need.sh
+. "$root/tools/dev/lib/need.sh"
 
 die() {
     echo "package.sh: $1" >&2

@@ -23,10 +23,10 @@
 set -uo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-# shellcheck source=tools/dev/need.sh
-. "$root/tools/dev/need.sh"
-# shellcheck source=tools/dev/builds.sh
-. "$root/tools/dev/builds.sh"
+# shellcheck source=tools/dev/lib/need.sh
+. "$root/tools/dev/lib/need.sh"
+# shellcheck source=tools/dev/lib/builds.sh
+. "$root/tools/dev/lib/builds.sh"
 # shellcheck source=tools/dev/gate/cases.sh
 . "$root/tools/dev/gate/cases.sh"
 # shellcheck source=tools/dev/gate/parts.sh

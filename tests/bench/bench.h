@@ -3,7 +3,7 @@
  * bench.h -- measures one operation, repeated many times.
  *
  * Run by hand, a benchmark prints how long the operation takes on this machine.
- * tools/dev/bench-check.sh instead counts the instructions of bench_measured() with valgrind.
+ * tests/bench/bench-check.sh instead counts the instructions of bench_measured() with valgrind.
  * The count must be the same in every run.  So an operation may not depend on the clock or on
  * chance: pass times and seeds as constants.
  */
@@ -28,7 +28,7 @@ struct bench {
 /* Measures the operation, and prints a line with its name, count and times. */
 void bench(const struct bench *b);
 
-/* tools/dev/bench-check.sh passes these names to valgrind.  It counts instructions within the
+/* tests/bench/bench-check.sh passes these names to valgrind.  It counts instructions within the
  * first, and writes the count when the second is called. */
 void bench_measured(void (*run)(void *context), void *context);
 void bench_print(const struct bench *b, uint64_t *times_ns);

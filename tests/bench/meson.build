@@ -1,4 +1,4 @@
-# What the hot paths cost, one by one: tools/dev/bench-check.sh counts their instructions.
+# What the hot paths cost, one by one: tests/bench/bench-check.sh counts their instructions.
 # Without valgrind, they print times.
 benches = {
   'json': [wire_lib],
@@ -13,6 +13,10 @@ foreach name, libraries : benches
              include_directories: root,
              link_with: libraries, dependencies: jansson)
 endforeach
+
+subdir('fairness')
+subdir('group')
+subdir('hostile')
 
 # For timeline.py, which preloads it.
 trace_shim_lib = shared_module('trace_shim', 'trace_shim.c', name_prefix: '',

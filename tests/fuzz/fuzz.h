@@ -3,9 +3,9 @@
  * fuzz.h -- what the fuzz targets share.
  *
  * A target is one function that takes any bytes as input and asserts what must hold for all
- * inputs.  libFuzzer calls it with generated inputs (tools/dev/fuzz.sh), replay.c with those in
- * corpus/.  A target must not keep state between calls, so that every input can be reproduced
- * alone.
+ * inputs.  libFuzzer calls it with generated inputs (tools/dev/faults/fuzz.sh), replay.c with
+ * those in corpus/.  A target must not keep state between calls, so that every input can be
+ * reproduced alone.
  */
 #ifndef TESTS_FUZZ_FUZZ_H
 #define TESTS_FUZZ_FUZZ_H

@@ -1,5 +1,5 @@
 # What is fed with bytes that nobody meant; docs/internals/testing.md, "Fuzzing".  With
-# -Dfuzzer=true libFuzzer makes them up (tools/dev/fuzz.sh); else each target is a plain
+# -Dfuzzer=true libFuzzer makes them up (tools/dev/faults/fuzz.sh); else each target is a plain
 # test that replays what is kept in corpus/.
 #
 # The targets replace checksums by 0 or correct them, because an attacker can compute a checksum and

@@ -1,20 +1,20 @@
 # The rules of the tree that a compiler doesn't know.
 python = find_program('python3')
 test('layers', python,
-     args: [files('../../tools/dev/check_layers.py'), meson.project_source_root()],
+     args: [files('check_layers.py'), meson.project_source_root()],
      suite: 'lint', protocol: 'tap')
 
 # What the documents say that there is.
 test('promises', python,
-     args: [files('../../tools/dev/check_promises.py'), meson.project_source_root(), lockctl_exe],
+     args: [files('check_promises.py'), meson.project_source_root(), lockctl_exe],
      suite: 'lint', protocol: 'tap')
 
 test('manual', python,
-     args: [files('../../tools/dev/check_manual.py'), meson.project_source_root()],
+     args: [files('check_manual.py'), meson.project_source_root()],
      suite: 'lint', protocol: 'tap')
 
 test('advice', python,
-     args: [files('../../tools/dev/check_advice.py'), meson.project_source_root()],
+     args: [files('check_advice.py'), meson.project_source_root()],
      suite: 'lint', protocol: 'tap')
 
 # The generator of the library's manual pages.
@@ -33,7 +33,7 @@ endif
 # The ABI changes only on purpose.  To change it, call the same with --rewrite.
 if get_option('b_sanitize') == 'none'
   test('symbols', python,
-       args: [files('../../tools/dev/check_symbols.py'), lockd_client_lib,
+       args: [files('check_symbols.py'), lockd_client_lib,
               files('../../libclient/lockd.symbols',
                     '../../tools/packaging/debian/liblockd0.symbols'),
               lockd_headers, manual_pages],
@@ -43,6 +43,6 @@ endif
 # Sanitizers and unoptimised builds leave symbols behind that aren't ours.
 if get_option('b_sanitize') == 'none' and get_option('optimization') not in ['0', 'plain']
   test('purity', python,
-       args: [files('../../tools/dev/check_purity.py'), paxos_lib, lease_lib, service_lib],
+       args: [files('check_purity.py'), paxos_lib, lease_lib, service_lib],
        suite: 'lint', protocol: 'tap')
 endif

@@ -16,7 +16,7 @@ import time
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.append(str(ROOT / "tools" / "dev"))
+sys.path.append(str(ROOT / "tools/dev/releases"))
 
 import released_python
 
@@ -34,9 +34,8 @@ class Tree(unittest.TestCase):
     def clone(self, name):
         self.tree = self.home / name
         shutil.copytree(ROOT / "tools/dev/gate", self.tree / "tools/dev/gate")
-        for script in ("tools/test.sh", "tools/nightly.sh", "tools/dev/meson_cases.py",
-                       "tools/dev/analyse.py"):
-            shutil.copy(ROOT / script, self.tree / script)
+        for script in ("tools/test.sh", "tools/nightly.sh", "tools/dev/analysis/analyse.py"):
+            self.write(script, (ROOT / script).read_text())
 
     def write(self, name, text):
         path = self.tree / name
@@ -108,7 +107,7 @@ class Cache(Tree):
         self.assert_runs_once(CACHE, "echo", "a")
         self.assertFalse(self.is_cached(CACHE, "echo", "a", LOCKD_NO_CACHE="1"))
         self.assertEqual(self.call("bash", "-c", '. "$0"; printenv CCACHE_DISABLE',
-                                   ROOT / "tools/dev/need.sh", LOCKD_NO_CACHE="1"), "1\n")
+                                   ROOT / "tools/dev/lib/need.sh", LOCKD_NO_CACHE="1"), "1\n")
 
     def test_damaged_or_unwritable_cache_costs_only_time(self):
         self.assert_runs_once(CACHE, "echo", "a")
@@ -136,10 +135,10 @@ class Cache(Tree):
     def test_analyser_sees_changes_to_headers_comments_and_settings(self):
         self.write("bin/clang-tidy", "#!/bin/sh")
         self.environment["PATH"] = f"{self.tree / 'bin'}:{self.environment['PATH']}"
-        self.write("tools/dev/analyse_known", "")
+        self.write("tools/dev/analysis/analyse_known", "")
         self.write("lockd/a.c", '#include "a.h"\n')
         self.write("lockd/a.h", "")
-        command = ["python3", "tools/dev/analyse.py", "clang-tidy", "build"]
+        command = ["python3", "tools/dev/analysis/analyse.py", "clang-tidy", "build"]
         for last in ("-DB", "-DC"):
             self.write("build/compile_commands.json", json.dumps([
                 {"directory": f"{self.tree}/build", "file": "../lockd/a.c",
@@ -156,8 +155,8 @@ class Cache(Tree):
 class Parts(Tree):
     def define(self, **bodies):
         """Each part that isn't named has one case, which passes."""
-        self.write("tools/dev/need.sh", "need_packages() { :; }")
-        self.write("tools/dev/builds.sh", "build() { :; }; export -f build")
+        self.write("tools/dev/lib/need.sh", "need_packages() { :; }")
+        self.write("tools/dev/lib/builds.sh", "build() { :; }; export -f build")
         self.write("tools/dev/gate/parts.sh", (ROOT / "tools/dev/gate/parts.sh").read_text() +
                    "".join(f"needs_{name}() {{ :; }}\n"
                            f"part_{name}() {{ {bodies.get(name, f'named_case {name} true')}; }}\n"
@@ -226,7 +225,7 @@ class Nightly(Tree):
     def setUp(self):
         super().setUp()
         self.write(".gitignore", "/build-*/")
-        self.write("tools/dev/need.sh", "")
+        self.write("tools/dev/lib/need.sh", "")
         self.write("tools/dev/gate/stages.sh", """
             STAGES=(one:1 two:2 three:1)
             needs_stages() { :; }

@@ -11,7 +11,7 @@ from measuring import GETS, HANDOFFS, LOCKS, PUTS, STALE_GETS, Figures, Workload
 from part_peers import SYSTEMS
 from sandbox import HERE
 
-sys.path.insert(0, str(HERE.parent / "process" / "growth"))
+sys.path.insert(0, str(HERE.parent / "bench" / "growth"))
 
 from panels import COLOURS, STYLE, text
 

@@ -1,9 +1,6 @@
 # Real daemons on loopback, hurt in real ways.  run.py starts each program, which prints TAP;
 # harness/ has what they share.
 subdir('chaos')
-subdir('fairness')
-subdir('group_bench')
-subdir('hostile')
 subdir('properties')
 
 # lockd as it was one level ago: its own paxos_level comes before that of the library.

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """group_backup_sample.py -- a sample of a release's `lockctl backup --group`; see sample.py.
 
-    build=$(tools/dev/released.sh RELEASE)
+    build=$(tools/dev/releases/released.sh RELEASE)
     python3 tests/released/group_backup_sample.py "$build/lockd/lockd" "$build/tools/lockctl" \\
         RELEASE
 

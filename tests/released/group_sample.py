@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """group_sample.py -- samples of what the cells of a group have stored; see sample.py.
 
-    build=$(tools/dev/released.sh RELEASE)
+    build=$(tools/dev/releases/released.sh RELEASE)
     python3 tests/released/group_sample.py "$build/lockd/lockd" "$build/tools/lockctl" RELEASE
 
 makes tests/released/groups/RELEASE.tar.xz.  It has the stores of two cells of one replica, and a

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """sample.py -- samples of what a release has stored, which every later build must open.
 
-    build=$(tools/dev/released.sh RELEASE)
+    build=$(tools/dev/releases/released.sh RELEASE)
     python3 tests/released/sample.py "$build/lockd/lockd" "$build/tools/lockctl" RELEASE
 
 makes tests/released/RELEASE.tar.xz.  A sample has the stores of a cell of three, whose replicas

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """twophase_sample.py -- samples of what transactions between cells have stored; see sample.py.
 
-    build=$(tools/dev/released.sh RELEASE)
+    build=$(tools/dev/releases/released.sh RELEASE)
     python3 tests/released/twophase_sample.py "$build/lockd/lockd" "$build/tools/lockctl" RELEASE
 
 makes tests/released/spans/RELEASE.tar.xz.  It has the stores of three cells of one replica, and a

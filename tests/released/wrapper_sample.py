@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """wrapper_sample.py -- a sample of the wrapper that a release sends to an old `lockctl backup`.
 
-    build=$(tools/dev/released.sh RELEASE)
+    build=$(tools/dev/releases/released.sh RELEASE)
     python3 tests/released/wrapper_sample.py "$build/lockd/lockd" "$build/tools/lockctl" RELEASE \\
-        "$(tools/dev/released.sh)/tools/lockctl"
+        "$(tools/dev/releases/released.sh)/tools/lockctl"
 
 makes tests/released/wrappers/RELEASE.tar.xz.  It has two backups of the same state: `wrapper`, by
 the lockctl of the first release, and `plain`, by the lockctl of RELEASE.

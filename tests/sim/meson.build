@@ -1,4 +1,4 @@
-# locksim: whole cells on virtual time.  tools/dev/mutants.py builds it with deliberate bugs.
+# locksim: whole cells on virtual time.  tools/dev/faults/mutants.py builds it with deliberate bugs.
 gateway_sources = files(
   '../../lockd/gateway/gateway.c', '../../lockd/gateway/lock.c',
   '../../lockd/gateway/member.c',

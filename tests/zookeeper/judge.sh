@@ -29,8 +29,8 @@
 set -uo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
-# shellcheck source=tools/dev/need.sh
-. "$root/tools/dev/need.sh"
+# shellcheck source=tools/dev/lib/need.sh
+. "$root/tools/dev/lib/need.sh"
 
 fail_usage() {
     echo "judge.sh: $1; see --help" >&2
@@ -57,8 +57,8 @@ while [ $# -gt 0 ]; do
 done
 [ "${#judges[@]}" -gt 0 ] || fail_usage "name a judge"
 
-# shellcheck source=tools/dev/built.sh
-. "$root/tools/dev/built.sh"
+# shellcheck source=tools/dev/lib/built.sh
+. "$root/tools/dev/lib/built.sh"
 [ "$(id -u)" -eq 0 ] || skip "the judges need root"
 command -v apt-get >/dev/null || skip "the judges are Debian's packages, and this isn't Debian"
 unshare --net --mount --pid --fork --mount-proc mount -t tmpfs none /run 2>/dev/null ||

@@ -25,10 +25,10 @@ for step in "$@"; do
     esac
 done
 [ $# -gt 0 ] || set -- build lint unit
-# shellcheck source=tools/dev/built.sh
-. "$root/tools/dev/built.sh"
-# shellcheck source=tools/dev/need.sh
-. "$root/tools/dev/need.sh"
+# shellcheck source=tools/dev/lib/built.sh
+. "$root/tools/dev/lib/built.sh"
+# shellcheck source=tools/dev/lib/need.sh
+. "$root/tools/dev/lib/need.sh"
 
 out=$build/clients
 export LOCKD_PROGRAM=$build/lockd/lockd GOFLAGS=-buildvcs=false GOPROXY=off
@@ -97,7 +97,7 @@ step_unit() {
 }
 
 step_bench() {
-    PYTHONPATH=$root/tests/process python3 -B "$root/tests/process/clients/bench.py" \
+    PYTHONPATH=$root/tests/process python3 -B "$root/tests/bench/native_clients.py" \
         "$build/lockd/lockd" "$build/tools/lockctl"
 }
 

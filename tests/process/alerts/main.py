@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""main.py -- Prometheus watches a real cell whose replicas die; tools/dev/alerts.sh starts it.
+"""main.py -- Prometheus watches a real cell whose replicas die.
 
-    main.py LOCKD LOCKCTL
+    tools/dev/run.sh alerts [TEXT]
 
 The stories of lockd.rules.test.yml assume how metrics behave when replicas die.  This shows that
 they do.  Where alerts must fire, all durations in the rules are divided by FASTER.
@@ -15,14 +15,10 @@ import pathlib
 import re
 import ssl
 import subprocess
-import sys
 import time
 import urllib.error
 import urllib.parse
 import urllib.request
-
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 from harness import protection
 from harness.cell import STEADY, Cell

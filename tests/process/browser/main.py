@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""main.py -- the web console in a real browser; tools/dev/browser.sh starts it.
+"""main.py -- the web console in a real browser.
 
-    PICTURES=FOLDER main.py LOCKD LOCKCTL [TEXT]
+    [PICTURES=FOLDER] tools/dev/run.sh browser [TEXT]
 
 FOLDER gets a picture of each page; console.png is the one for the manual.  With TEXT, only the
 cases with it in their names run.
@@ -13,11 +13,7 @@ from __future__ import annotations
 import os
 import pathlib
 import subprocess
-import sys
 import urllib.parse
-
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 import shop
 from browser import ENTER, TAB, Browser

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""main.py -- the command line of chaos; tools/dev/chaos.sh starts it.
+"""main.py -- the command line of chaos; tools/dev/faults/chaos.sh starts it.
 
 It is the first process in namespaces for processes, mounts and network, and has its files in
 memory.  So everything that it started or wrote ends with it, even after kill -9.  Only evidence is
@@ -39,7 +39,7 @@ EVIDENCE = tempfile.gettempdir()
 
 
 def arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="tools/dev/chaos.sh", description="""Injects faults into
+    parser = argparse.ArgumentParser(prog="chaos.sh", description="""Injects faults into
         cells of real processes, and checks what their clients saw.""")
     add = parser.add_argument
     add("lockd", help=argparse.SUPPRESS)
@@ -83,7 +83,8 @@ def arguments() -> argparse.Namespace:
 
 
 def replay_command(options: argparse.Namespace, seed: int, steps: int) -> str:
-    words = [f"tools/dev/chaos.sh --workload {options.workload} --seed {seed} --steps {steps}"]
+    words = [f"tools/dev/faults/chaos.sh --workload {options.workload}",
+             f"--seed {seed} --steps {steps}"]
     words += [f"--{name}" for name in ("plain", "gentle", "restore", "tight", "caches")
               if getattr(options, name)]
     return " ".join(words + ([f"--kinds {','.join(options.kinds)}"] if options.kinds else []))

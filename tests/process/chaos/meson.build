@@ -1,4 +1,4 @@
-# What tests/process/chaos/main.py runs beside the daemons; tools/dev/chaos.sh starts it all.
+# What tests/process/chaos/main.py runs beside the daemons; tools/dev/faults/chaos.sh starts it all.
 chaos_shim = shared_module('disk_shim', 'disk_shim.c', name_prefix: '',
   dependencies: cc.find_library('dl', required: false))
 chaos_proxy_exe = executable('proxy', 'proxy.c', dependencies: ev)

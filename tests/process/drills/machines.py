@@ -3,7 +3,7 @@
 
 Machine `aN` has the address 10.0.0.N, `bN` 10.0.1.N, and so on; the operator's has 10.0.2.1.  Each
 writes to its own layer above shared, read-only ones.  Run this as root in new network and mount
-namespaces, as tools/dev/drills.sh does.
+namespaces, as tools/dev/manual/drills.sh does.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 """Follows the drills of the operators' pages word for word, on machines with systemd and the
 packages.  Each drill begins with the cell that "Start a cell" makes.
 
-tools/dev/drills.sh starts this program.  harness/page.py describes the notation of the pages."""
+tools/dev/manual/drills.sh starts it.  harness/page.py describes the notation of the pages."""
 
 import contextlib
 import json

@@ -27,7 +27,7 @@ AHEAD = "the group's fencing tokens are ahead of the clock"
 
 
 def released() -> pathlib.Path:
-    done = run(ROOT / "tools" / "dev" / "released.sh", RELEASE, timeout=300)
+    done = run(ROOT / "tools/dev/releases/released.sh", RELEASE, timeout=300)
     last_line = done.stdout.decode().strip().rpartition("\n")[2]
     if done.returncode == 77:
         raise Skip(last_line)

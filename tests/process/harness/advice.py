@@ -4,7 +4,7 @@
     said = told(cell.lockctl("health"), "serves no name until its group adds it again")
     ok(obey(command(said, "lockctl group add", ENDPOINTS=cell.endpoints), cell))
 
-tools/dev/check_advice.py checks that each message with a next step has such a test.
+tests/lint/check_advice.py checks that each message with a next step has such a test.
 """
 
 from __future__ import annotations

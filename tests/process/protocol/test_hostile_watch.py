@@ -3,7 +3,7 @@
 history at once.  Memory stays bounded, and other clients are served.  A gap event stands for
 events that are left out.
 
-tests/unit/lockd/core/test_watch_fanout.c counts the work of a turn, and tools/dev/fanout.sh
+tests/unit/lockd/core/test_watch_fanout.c counts the work of a turn, and tools/dev/run.sh fanout
 measures its time."""
 
 import concurrent.futures

@@ -215,7 +215,7 @@ def check_refusal(replica):
 
 def released(release=FIRST_RELEASE):
     """The folder with the release's lockd and lockctl."""
-    done = run(ROOT / "tools" / "dev" / "released.sh", release, timeout=300)
+    done = run(ROOT / "tools/dev/releases/released.sh", release, timeout=300)
     last_line = done.stdout.decode().strip().rpartition("\n")[2]
     if done.returncode == 77:
         raise Skip(last_line)

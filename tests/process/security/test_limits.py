@@ -13,7 +13,7 @@ from harness.sessions import open_doomed
 from harness.tap import case, main, note, wait_for
 
 LOCKBENCH = LOCKCTL.with_name("lockbench")
-NOISY = LOCKD.parents[1] / "tests" / "process" / "fairness" / "noisy"
+NOISY = LOCKD.parents[1] / "tests" / "bench" / "fairness" / "noisy"
 FILE, LOCK = "/ls/local/file", "/ls/local/lock"
 
 

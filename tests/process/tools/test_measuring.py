@@ -8,11 +8,12 @@ import re
 import runpy
 import sys
 
-from harness.cell import LOCKCTL, LOCKD, run
+from harness.cell import LOCKD, run
 from harness.tap import case, main
 
 BENCH = pathlib.Path(__file__).resolve().parents[2] / "bench"
 BUILD = LOCKD.parents[1]
+RUN = ("env", f"LOCKD_BUILD={BUILD}", BENCH.parents[1] / "tools/dev/run.sh")
 
 
 def output_of(script: str, *arguments: object) -> str:
@@ -67,10 +68,22 @@ def _() -> None:
 
 @case("the benchmark of turns piles up locks, ends them, and reads each turn's time", seconds=120)
 def _() -> None:
-    done = run(sys.executable, BENCH.parent / "process" / "turns" / "main.py", LOCKD, LOCKCTL,
-               "--only", "^locks, close", "--size", 1000, "--no-tenth", "--replicas", 1,
-               "--master-lease-ms", 60000, timeout=100)
+    done = run(*RUN, "turns", "--only", "^locks, close", "--size", 1000, "--no-tenth",
+               "--replicas", 1, "--master-lease-ms", 60000, timeout=100)
     assert re.search(rb"^\| locks, close +\| +1,000 \| +[1-9]", done.stdout, re.MULTILINE), done
+
+
+@case("run.sh lists and starts each benchmark, and refuses other names", seconds=60)
+def _() -> None:
+    listed = run(*RUN).stdout.decode()
+    names = [path.parent.name.replace("_", "-") for path in BENCH.glob("*/main.py")]
+    assert names
+    for name in names:
+        assert f"\n    {name} " in listed, name
+        done = run(*RUN, name, "--help")
+        assert done.stdout.startswith(f"usage: run.sh {name} ".encode()), done
+    done = run(*RUN, "nothing")
+    assert done.returncode == 64 and b"named nothing" in done.stderr, done
 
 
 main()

@@ -67,7 +67,7 @@ meson_tests() {
     env --default-signal=INT,QUIT meson test -C "$folder" --no-rebuild --print-errorlogs \
         --num-processes "$parallel" --timeout-multiplier 20 --logbase "$logbase" \
         --wrapper "'$root/tools/dev/gate/wrapper.py'" "$@" </dev/null || status=$?
-    /usr/bin/python3 "$root/tools/dev/meson_cases.py" "$log" "$part" "$own.costs" \
+    /usr/bin/python3 "$root/tools/dev/gate/meson_cases.py" "$log" "$part" "$own.costs" \
         >"$own.tap" 2>"$own.why" && [ -s "$own.tap" ] || status=1
     [ "$status" -eq 0 ] || grep -aq '^not ok ' "$own.tap" ||
         echo "not ok - meson test of $folder ($*) didn't run all its tests" >>"$own.tap"

@@ -38,7 +38,7 @@ part_sim() {
         model=$(basename "$file" .pml)
         cached_case "model $model: holds within its bound, and no broken variant does" \
             --reads "$file" tests/models/{*.h,searches} --uses spin gcc -- \
-            tools/dev/models.sh "$model"
+            tools/dev/faults/models.sh "$model"
     done
     simulate "scaling: N cells have at least 90 % of N times the throughput of one" build --scaling
     simulate "rounds: a transaction between cells takes two, and no client starves" build --rounds
@@ -52,9 +52,10 @@ part_sim() {
         cached_case "piles: the longest turn doesn't grow with any kind, and mixes are bounded" -- \
             "build/${COUNTED[1]}"
     fi
-    named_case "mutants: each applies and compiles" tools/dev/mutants.py --build build --check
+    named_case "mutants: each applies and compiles" \
+        tools/dev/faults/mutants.py --build build --check
     named_case "mutants: each of a fixed sample is killed" \
-        tools/dev/mutants.py --build build --sample
+        tools/dev/faults/mutants.py --build build --sample
     meson_tests build exhaustive "$jobs" --suite exhaustive # They take minutes under ASan.
     simulate "simulator: seeds 1 to 200 pass with real stores, on disks that fail" \
         build --full --seeds 1-200 --jobs "$jobs"
@@ -82,11 +83,12 @@ needs_static() {
 part_static() {
     local tool
     for tool in clang-tidy cppcheck scripts; do
-        named_case "static analysis: $tool finds nothing" tools/dev/analyse.sh --build build "$tool"
+        named_case "static analysis: $tool finds nothing" \
+            tools/dev/analysis/analyse.sh --build build "$tool"
     done
     named_case "manual: MkDocs builds its site without a warning" mkdocs build --strict
     named_case "benchmarks: no hot path costs 5 % more instructions than its baseline" \
-        tools/dev/bench-check.sh
+        tests/bench/bench-check.sh
 }
 
 # ---------------------------------------------------------------- sanitized
@@ -122,18 +124,18 @@ needs_system() {
 
 part_system() {
     named_case "chaos: 20 injections into a cell of real processes" \
-        tools/dev/chaos.sh --steps 20 --seed 28 --gentle
+        tools/dev/faults/chaos.sh --steps 20 --seed 28 --gentle
     named_case "chaos: directories move between three real cells while masters are killed" \
-        tools/dev/chaos.sh --workload moves
+        tools/dev/faults/chaos.sh --workload moves
     named_case "chaos: transfers between three real cells keep their sum" \
-        tools/dev/chaos.sh --workload transfers --steps 6
-    named_case "benchmarks: all that may grow can be made to" tools/dev/bench-growth.sh --quick
+        tools/dev/faults/chaos.sh --workload transfers --steps 6
+    named_case "benchmarks: all that may grow can be made to" tools/dev/run.sh growth --quick
     named_case "benchmarks: ephemeral locks with different names leave nothing behind" \
-        tools/dev/bench-growth.sh --quick --cycles 6000
+        tools/dev/run.sh growth --quick --cycles 6000
     named_case "packages: Debian's tools build them, and lintian finds nothing" \
         tools/package.sh --lint build/packages &&
         named_case "drills: the operators' pages hold on machines with systemd and the packages" \
-            tools/dev/drills.sh build/packages
+            tools/dev/manual/drills.sh build/packages
     meson_tests build unsanitized $((jobs + 1)) --suite unsanitized
 }
 
@@ -153,7 +155,7 @@ native_clients() {
     named_case "clients: their unit tests pass" tools/dev/clients.sh unit
     meson_tests build clients $((jobs + 1)) --suite clients
     named_case "chaos: clients in five languages contend for locks that move" \
-        tools/dev/chaos.sh --workload languages
+        tools/dev/faults/chaos.sh --workload languages
 }
 
 # Programs and data that are kept outside the tree, so that no commit adapts them to its change.
@@ -180,10 +182,10 @@ part_compat() {
     released_checks # They need the TypeScript that the clients' build has fetched.
     for release in "${PYTHON_RELEASES[@]}"; do
         named_case "releases: the Python tests of $release pass with today's package" \
-            tools/dev/released.sh --python "$release"
+            tools/dev/releases/released.sh --python "$release"
     done
     named_case "Debian 13: lockd builds without a warning, and a short test passes" \
-        tools/dev/debian.sh --short trixie
+        tools/dev/ports/debian.sh --short trixie
 }
 
 # ----------------------------------------------------------------- recovery

@@ -5,8 +5,8 @@
 #
 # shellcheck disable=SC2154 # The script that sources this sets `root`, `dir`, `jobs` and `number`.
 
-# shellcheck source=tools/dev/builds.sh
-. "$root/tools/dev/builds.sh"
+# shellcheck source=tools/dev/lib/builds.sh
+. "$root/tools/dev/lib/builds.sh"
 # shellcheck source=tools/dev/gate/parts.sh
 . "$root/tools/dev/gate/parts.sh"
 
@@ -21,6 +21,7 @@ readonly STAGES=(daemon:1 libraries:1 lite:4 full:2 asan:1 full-asan:1 group:20 
     test-system:1 test-compat:1 test-recovery:1)
 # Seeds begin beyond those that tools/test.sh runs.
 readonly FIRST_SEED=1000000
+readonly CHAOS=tools/dev/faults/chaos.sh
 
 plain=$dir/plain asan=$dir/asan
 
@@ -76,51 +77,51 @@ run_stage() {
     # A replica that dies restarts only after the others have continued without it.
     sweep) with_plain "$plain/tests/sim/locksim" --sweep --later --jobs "$jobs" ;;
     shares) with_plain "$plain/tests/unit/test_lease_twophase_model" 600000 $seed ;;
-    mutants) with_plain tools/dev/mutants.py --build "$plain" --jobs "$jobs" ;;
-    models) run tools/dev/models.sh --full ;;
-    fuzz) run tools/dev/fuzz.sh --minutes 1 ;;
+    mutants) with_plain tools/dev/faults/mutants.py --build "$plain" --jobs "$jobs" ;;
+    models) run tools/dev/faults/models.sh --full ;;
+    fuzz) run tools/dev/faults/fuzz.sh --minutes 1 ;;
     chaos)
-        with_plain tools/dev/chaos.sh --control unfenced &&
-            with_plain tools/dev/chaos.sh --control lying &&
-            with_plain tools/dev/chaos.sh --seed $seed --minutes 10 &&
-            with_plain tools/dev/chaos.sh --seed $seed --minutes 3 --plain
+        with_plain $CHAOS --control unfenced &&
+            with_plain $CHAOS --control lying &&
+            with_plain $CHAOS --seed $seed --minutes 10 &&
+            with_plain $CHAOS --seed $seed --minutes 3 --plain
         ;;
     languages)
         with_plain tools/dev/clients.sh build &&
-            with_plain tools/dev/chaos.sh --workload languages --seed $seed --minutes 10
+            with_plain $CHAOS --workload languages --seed $seed --minutes 10
         ;;
     group-chaos)
-        with_plain tools/dev/chaos.sh --workload moves --tight --restore --steps 120 --seed $seed &&
-            with_plain tools/dev/chaos.sh --workload transfers --tight --steps 48 --seed $seed &&
-            with_plain tools/dev/chaos.sh --workload transfers --caches --steps 24 --seed $seed
+        with_plain $CHAOS --workload moves --tight --restore --steps 120 --seed $seed &&
+            with_plain $CHAOS --workload transfers --tight --steps 48 --seed $seed &&
+            with_plain $CHAOS --workload transfers --caches --steps 24 --seed $seed
         ;;
     zookeeper)
         with_plain tests/zookeeper/judge.sh java go tooz patroni clickhouse curator &&
             run tests/zookeeper/differential.py "$plain" --seeds 100 \
                 --first $((FIRST_SEED + number * 100))
         ;;
-    released) with_plain tools/dev/released.sh --tests ;;
+    released) with_plain tools/dev/releases/released.sh --tests ;;
     released-python)
         for release in "${PYTHON_RELEASES[@]}"; do
-            with_plain tools/dev/released.sh --python "$release" --all || return
+            with_plain tools/dev/releases/released.sh --python "$release" --all || return
         done
         ;;
-    trixie | sid) run tools/dev/debian.sh "$1" ;;
+    trixie | sid) run tools/dev/ports/debian.sh "$1" ;;
     test-quick) run tools/test.sh ;;
     test-*) run tools/test.sh --part "${1#test-}" ;;
-    speed) run tools/dev/bench-released.sh --dir "$dir" ;;
-    threads) run tools/dev/analyse.sh threads ;;
-    valgrind) with_plain tools/dev/analyse.sh --build "$plain" valgrind ;;
+    speed) run tests/bench/bench-released.sh --dir "$dir" ;;
+    threads) run tools/dev/analysis/analyse.sh threads ;;
+    valgrind) with_plain tools/dev/analysis/analyse.sh --build "$plain" valgrind ;;
     clang)
         run env CC=clang bash -c 'build "$@"' - "$dir/clang" --werror -Doptimization=1 \
             -Dc_args=-g1 -Db_sanitize=address,undefined -Db_lundef=false &&
             run meson test -C "$dir/clang" --print-errorlogs --timeout-multiplier 10 \
                 --no-suite process --no-suite python --no-suite sim --no-suite exhaustive
         ;;
-    analyser) with_plain tools/dev/analyse.sh --build "$plain" gcc ;;
-    musl | aarch64) run tools/dev/ports.sh "$1" ;;
-    coverage) run tools/dev/coverage.sh ;;
-    browser) with_plain tools/dev/browser.sh "$dir/browser" ;;
-    alerts | hostile | slow-parts) with_plain "tools/dev/$1.sh" ;;
+    analyser) with_plain tools/dev/analysis/analyse.sh --build "$plain" gcc ;;
+    musl | aarch64) run tools/dev/ports/ports.sh "$1" ;;
+    coverage) run tools/dev/analysis/coverage.sh ;;
+    browser) with_plain "PICTURES=$dir/browser" tools/dev/run.sh browser ;;
+    alerts | hostile | slow-parts) with_plain tools/dev/run.sh "$1" ;;
     esac
 }
