@@ -74,7 +74,8 @@ def locked(master: Replica, options: argparse.Namespace) -> Iterator[list[str]]:
         while not done.wait(25):
             pipeline(master, (("session.keepalive", {"session": s}) for s in sessions))
 
-    threading.Thread(target=keep_alive, daemon=True).start()
+    keeper = threading.Thread(target=keep_alive, daemon=True)
+    keeper.start()
     names = [name_of(number) for number in random.sample(range(options.files), options.locks)]
     half = len(sessions) // 2
 
@@ -93,6 +94,7 @@ def locked(master: Replica, options: argparse.Namespace) -> Iterator[list[str]]:
         yield names
     finally:
         done.set()
+        keeper.join()  # Its last round needs the cell.
 
 
 def paths_of(lock: str, session: str) -> dict[str, str]:
