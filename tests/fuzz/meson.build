@@ -1,4 +1,4 @@
-# What is fed with bytes that nobody meant; docs/internals/testing.md, "Fuzzing".  With
+# What is fed with bytes that nobody meant; docs/internals/testing.md has more.  With
 # -Dfuzzer=true libFuzzer makes them up (tools/dev/faults/fuzz.sh); else each target is a plain
 # test that replays what is kept in corpus/.
 #
