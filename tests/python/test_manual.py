@@ -51,8 +51,6 @@ def start(shared: lockd.testing.TemporaryCell) -> Iterator[Start]:
 @pytest.mark.parametrize("name", sorted(set(EXAMPLES) - ELSEWHERE))
 def test_an_example_prints_what_it_says(start: Start, name: str) -> None:
     source = EXAMPLES[name]
-    if "import flask" in source:
-        pytest.importorskip("flask")
     program = start(source if "import lockd" in source else
                     f"import lockd\ncell = lockd.connect()\n{source}")
     output = program.communicate()[0]
