@@ -33,7 +33,7 @@ INSTALL, SETUP, DELIVER, *_ = (text for kind, text in DRILLS["install.md: Start 
                                if kind == "console")
 FOUNDERS = ("a1", "a2", "a3")
 AT_ONCE = 5  # Drills mostly wait.
-SLOW = ("States differ", "shard.md", "group-backup.md")  # They wait a minute, so they go first.
+SLOW = ("States differ", "shard.md", "copy of a group")  # They wait a minute, so they go first.
 
 
 def start_cell(machines):

@@ -32,7 +32,7 @@ def type_in(machines: Machines, block: str) -> None:
 
 def life_of_an_identity(machines: Machines, start_cell: StartCell) -> None:
     start_cell(machines)
-    type_in(machines, blocks(section("operating/secure.md", "From nothing to a protected cell"))[2])
+    type_in(machines, blocks(section("operating/secure.md", "Admit a client"))[0])
     assert run(machines, f"{WEB} ls /ls/local")[0] == 77
     assert run(machines, f"{WEB} transfer")[0] == 77
     must(machines, f"{WEB} lock --lease 60s service/job -- sh -c 'echo $LOCKD_SEQUENCER >held; "
@@ -148,12 +148,12 @@ def group_with_a_lost_cell(machines: Machines, _start_cell: StartCell) -> None:
     machines.boot("b1")
     must(machines, "scp -q west.backup root@10.0.1.1:")
     install_cell(machines, "west", "10.0.1.1", "--restore west.backup")
-    type_in(machines, blocks(section("operating/recovery.md", "A cell is lost"))[0])
+    type_in(machines, blocks(section("operating/shard.md", "When a cell is lost"))[0])
     assert must(machines, "lockctl get web/both") == ["1"]
 
 
 def copy_of_a_group(machines: Machines, _start_cell: StartCell) -> None:
-    page = "operating/group-backup.md"
+    page = "operating/backup.md"
     start_group(machines)
     type_in(machines, blocks(section(page, "Take a group backup"), "sh")[0])
     must(machines, "lockctl put /ls/prod/web/both 2 /ls/prod/db/both 2")
@@ -171,7 +171,7 @@ def copy_of_a_group(machines: Machines, _start_cell: StartCell) -> None:
 
 STORIES: dict[str, Callable[[Machines, StartCell], None]] = {
     "shard.md: two cells form a group, and one is restored": group_with_a_lost_cell,
-    "group-backup.md: a copy of a group runs beside the original": copy_of_a_group,
+    "backup.md: a copy of a group runs beside the original": copy_of_a_group,
     "access.md, tls.md: a team holds a lock while the CA changes, and is then revoked":
         life_of_an_identity,
     "install.md: a cell with a configuration of its own starts, and loses a machine":

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The procedures of docs/operating/recovery.md and group-backup.md, with running clients.
+"""The procedures of docs/operating/shard.md and backup.md, with running clients.
 
 Each cell has a directory of its own name, with a file and a lock."""
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The procedures of "A cell is lost" in docs/operating/recovery.md.  Each waits for the minute in
+"""The procedures of "When a cell is lost" in docs/operating/shard.md.  Each waits for the minute in
 which clients of the lost cell may still rely on their locks, so they run side by side."""
 
 from __future__ import annotations

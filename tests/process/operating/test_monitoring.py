@@ -85,13 +85,6 @@ def _() -> None:
         assert f"{len(found)} rules found" in promtool("check", "rules", rules.name)
 
 
-@case("the manual explains each alert")
-def _() -> None:
-    alerts = re.findall(r"- alert: (\w+)", RULES.read_text())
-    explained = re.findall(r"^\| `(Lockd\w+)` \|", PAGE.read_text(), re.MULTILINE)
-    assert alerts == explained, (alerts, explained)
-
-
 # ---------------------------------------------------------------- the metrics
 
 

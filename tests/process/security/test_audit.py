@@ -17,7 +17,7 @@ from harness.sessions import Session
 from harness.tap import Skip, case, main, wait_for
 
 D = "/ls/local/"
-PAGE = pathlib.Path(__file__).resolve().parents[3] / "docs" / "operating" / "audit.md"
+PAGE = pathlib.Path(__file__).resolve().parents[3] / "docs" / "operating" / "secure.md"
 
 
 class Audited:
@@ -352,7 +352,7 @@ def _():
         assert 900_000 < old.stat().st_size <= 1 << 20, old.stat()
 
 
-@case("the searches of docs/operating/audit.md find what they should")
+@case("the searches of docs/operating/secure.md find what they should")
 def _():
     if shutil.which("jq") is None:
         raise Skip("needs jq")

@@ -14,7 +14,9 @@ from harness.outcome import fails, ok
 from harness.tap import main, wait_for
 
 OTHER, UNAVAILABLE, CONFLICT, DENIED = 1, 69, 65, 77
-SET_UP, _, USE = blocks(section("operating/secure.md", "From nothing to a protected cell"))
+SET_UP, = re.findall(r"^\$ (lockctl setup .*)", section("operating/install.md", "Start a cell"),
+                     re.MULTILINE)
+USE, = blocks(section("operating/secure.md", "Admit a client"))
 TRUST_BOTH, REPLACE, DROP_OLD = blocks(section("operating/tls.md", "In a cell of `lockctl setup`"))
 
 
@@ -122,7 +124,8 @@ def _():
 
 @case("a read replica joins, returns only under a new id if it lost its disk, and is promoted")
 def _():
-    add, reissue, promote = blocks(section("operating/maintain.md", "Read replicas"), "sh")
+    add, = blocks(section("operating/sites.md", "Add a read replica"), "sh")
+    reissue, promote = blocks(section("operating/sites.md", "Promote a read replica"), "sh")
     with running_cell() as (site, machines):
         far = site.machine()
         host, port = far.host.split(":")
