@@ -55,6 +55,7 @@ slow_process_tests = [
   'twophase', 'files', 'acl_copies', 'cache', 'audit', 'znode_commands', 'openrpc', 'access',
   'budgets', 'read_only', 'zookeeper_habits',
   'sync', 'ending', 'operators', 'ephemeral_library', 'group_reach', 'console_access', 'setup',
+  'refusals',
 ]
 process_tests = slow_process_tests + [
   'checkpoints',
