@@ -35,7 +35,7 @@ enum {
 enum acl_step { STEP_GET, STEP_SET, STEP_LIST };
 
 struct task {
-    struct list at; /* In one of the lists of the run. */
+    struct list at; /* In `waiting` or `parked`, unless its call is in the window. */
     struct tree_call call;
     enum acl_step step;
     char *name;
@@ -65,9 +65,7 @@ struct acl_run {
     struct calls calls;
     struct lockd_session *session;
     struct list waiting; /* A stack, so that only a few pages are in memory. */
-    struct list running; /* In the order in which they were sent. */
     struct list parked;  /* Late directories that wait for their nodes. */
-    size_t running_count;
     uint64_t found;
     /* Whether this client can still read a node whose read list it has changed. */
     enum { READ_UNKNOWN, READ_KEPT, READ_LOST } read;
@@ -325,23 +323,18 @@ static void take_page(struct acl_run *r, struct task *t)
 
 static void send_waiting(struct acl_run *r)
 {
-    while (!list_empty(&r->waiting) && r->running_count < CALLS_MAX) {
+    while (!list_empty(&r->waiting) && !calls_are_full(&r->calls)) {
         struct task *t = LIST_ELEMENT(r->waiting.next, struct task, at);
         list_remove(&t->at);
-        list_push_back(&r->running, &t->at);
-        r->running_count++;
+        calls_add(&r->calls, &t->call, /* bytes= */ 0);
         call_clear(&t->call);
         call_init(&t->call, &r->calls);
         call_begun(&t->call, send_step(r, t));
     }
 }
 
-static void take_oldest(struct acl_run *r)
+static void take_step(struct acl_run *r, struct task *t)
 {
-    struct task *t = LIST_ELEMENT(r->running.next, struct task, at);
-    call_wait(&t->call);
-    list_remove(&t->at);
-    r->running_count--;
     if (t->step == STEP_GET) {
         take_names(r, t);
     } else if (t->step == STEP_SET) {
@@ -384,13 +377,12 @@ void acl_tree_run(struct acl_tree *tree, const char *name)
     struct acl_run r = {
         .tree = tree, .root = name, .read = tree->keeps_rights ? READ_KEPT : READ_UNKNOWN};
     list_init(&r.waiting);
-    list_init(&r.running);
     list_init(&r.parked);
-    calls_begin(&r.calls, tree->ctl);
+    calls_begin(&r.calls, tree->ctl, &tree->batch);
     begin(&r, name);
-    while ((!list_empty(&r.waiting) || !list_empty(&r.running)) && !tree->batch.stopped) {
+    while ((!list_empty(&r.waiting) || !list_empty(&r.calls.window)) && !tree->batch.stopped) {
         send_waiting(&r);
-        take_oldest(&r);
+        take_step(&r, LIST_ELEMENT(calls_next(&r.calls, CALLS_UNTIL_EMPTY), struct task, call));
     }
     if (r.session != NULL && !tree->batch.stopped) {
         lockd_session_close(r.session, (int)tree->ctl->timeout_ms);
@@ -401,8 +393,10 @@ void acl_tree_run(struct acl_tree *tree, const char *name)
     }
     calls_end(&r.calls);
     free_tasks(&r.waiting);
-    free_tasks(&r.running);
     free_tasks(&r.parked);
+    LIST_FOR_EACH(t, &r.calls.window, struct task, call.at) {
+        free_task(t);
+    }
 }
 
 /* ---------------------------------------------------------------------- set -r */

@@ -21,15 +21,13 @@
 
 /* A node on its way to the folder or archive. */
 struct export_item {
-    struct list at;
     /* Only for a file: its content unless it is `unchanged`, and its time to live, which neither a
-     * listing nor a get returns. */
+     * listing nor a get returns.  Every node's `call` is in the window, even if unsent. */
     struct tree_call call, stat_call;
     bool unchanged; /* The folder has the file already. */
     struct lockd_stat stat;
-    size_t size; /* The content's size when it was requested. */
-    char *name;  /* The node's full name. */
-    char *path;  /* The path in the folder or archive. */
+    char *name; /* The node's full name. */
+    char *path; /* The path in the folder or archive. */
 };
 
 struct export_run {
@@ -44,9 +42,6 @@ struct export_run {
     char *left_out; /* The last path that the folder couldn't take, or NULL. */
     struct archive_target *archive;
     char why[ARCHIVE_WHY_MAX]; /* Why the archive can't be written. */
-    struct list items;
-    size_t waiting;
-    size_t bytes; /* Content in flight from the cell. */
     uint64_t found, written, unchanged, directories, ephemeral;
     uint64_t with_ttl; /* Files that have a time to live. */
 };
@@ -187,7 +182,6 @@ static void write_item(struct export_run *e, const struct export_item *p, const 
 
 static void free_item(struct export_item *p)
 {
-    list_remove(&p->at);
     call_clear(&p->call);
     call_clear(&p->stat_call);
     free(p->path);
@@ -205,16 +199,14 @@ static void add_item(struct export_run *e, const char *node, const char *path,
     p->stat.kind = kind;
     p->name = batch_join(e->walk.root, node);
     p->path = batch_join("", path);
-    list_push_back(&e->items, &p->at);
-    e->waiting++;
+    p->unchanged = kind == LOCKD_FILE && e->folder >= 0 &&
+                   folder_has(e->folder, path, stat->size, stat->checksum);
+    calls_add(&e->calls, &p->call, kind == LOCKD_FILE && !p->unchanged ? (size_t)stat->size : 0);
     if (kind != LOCKD_FILE) {
         return;
     }
     const int timeout_ms = (int)e->ctl->timeout_ms;
-    p->unchanged = e->folder >= 0 && folder_has(e->folder, path, stat->size, stat->checksum);
     if (!p->unchanged) {
-        p->size = (size_t)p->stat.size;
-        e->bytes += p->size;
         call_init(&p->call, &e->calls);
         call_begun(&p->call, lockd_get_async(e->ctl->client, p->name, /* options= */ NULL,
                                              timeout_ms, call_done, &p->call));
@@ -236,9 +228,6 @@ static void add_directory_content(struct export_run *e, const char *node,
 
 static void take_file(struct export_run *e, struct export_item *p)
 {
-    if (!p->unchanged) {
-        call_wait(&p->call);
-    }
     call_wait(&p->stat_call);
     const struct tree_call *last = p->call.rc != LOCKD_OK ? &p->call : &p->stat_call;
     if (last->rc != LOCKD_OK) {
@@ -263,19 +252,19 @@ static void take_file(struct export_run *e, struct export_item *p)
     write_item(e, p, answer->content, answer->content_size, ttl_ms);
 }
 
-/* Waits for the oldest node, and writes it. */
-static void take_item(struct export_run *e)
+/* Writes the oldest nodes. */
+static void take_items(struct export_run *e, enum calls_until until)
 {
-    struct export_item *p = LIST_ELEMENT(e->items.next, struct export_item, at);
-    if (p->stat.kind == LOCKD_FILE) {
-        take_file(e, p);
-    } else if (has_own_name(e, p)) {
-        write_item(e, p, /* content= */ NULL, /* size= */ 0, /* ttl_ms= */ 0);
+    for (struct tree_call *call; (call = calls_next(&e->calls, until)) != NULL;) {
+        struct export_item *p = LIST_ELEMENT(call, struct export_item, call);
+        if (p->stat.kind == LOCKD_FILE) {
+            take_file(e, p);
+        } else if (has_own_name(e, p)) {
+            write_item(e, p, /* content= */ NULL, /* size= */ 0, /* ttl_ms= */ 0);
+        }
+        batch_progress(&e->batch, e->written + e->unchanged + e->directories, e->found);
+        free_item(p);
     }
-    batch_progress(&e->batch, e->written + e->unchanged + e->directories, e->found);
-    e->waiting--;
-    e->bytes -= p->size;
-    free_item(p);
 }
 
 /* Takes a node of the tree. */
@@ -330,13 +319,9 @@ static void export_tree(struct export_run *e)
         if (item->kind == WALK_NODE) {
             add_node(e, item);
         }
-        while ((e->waiting >= CALLS_MAX || e->bytes >= CALLS_BYTES_MAX) && !e->batch.stopped) {
-            take_item(e);
-        }
+        take_items(e, CALLS_UNTIL_ROOM);
     }
-    while (!list_empty(&e->items) && !e->batch.stopped) {
-        take_item(e);
-    }
+    take_items(e, CALLS_UNTIL_EMPTY);
 }
 
 /* --------------------------------------------------------------------- command */
@@ -379,9 +364,8 @@ static enum exit_code run(struct export_run *e, const char *name)
     struct lockd_answer *answer = NULL;
     const enum lockd_rc rc = lockd_list(e->ctl->client, name, /* after= */ NULL, /* limit= */ 1,
                                         /* options= */ NULL, (int)e->ctl->timeout_ms, &answer);
-    list_init(&e->items);
-    calls_begin(&e->calls, e->ctl);
-    walk_begin(&e->walk, &e->calls, &e->batch, name, /* options= */ NULL);
+    calls_begin(&e->calls, e->ctl, &e->batch);
+    walk_begin(&e->walk, &e->calls, name, /* options= */ NULL);
     /* Access lists belong to a cell, and can lock out the users of another one. */
     e->walk.omitted = name_is_root(name) ? "acl" : NULL;
     if (rc == LOCKD_E_WRONG_KIND) {
@@ -400,7 +384,7 @@ static enum exit_code run(struct export_run *e, const char *name)
     }
     calls_end(&e->calls);
     walk_end(&e->walk);
-    LIST_FOR_EACH(p, &e->items, struct export_item, at) {
+    LIST_FOR_EACH(p, &e->calls.window, struct export_item, call.at) {
         free_item(p);
     }
     return code;

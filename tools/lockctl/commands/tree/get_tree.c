@@ -11,19 +11,14 @@
 
 /* A file whose content was requested. */
 struct requested_file {
-    struct list at;
     struct tree_call call;
-    size_t size; /* As listed. */
-    char *name;  /* In full. */
+    char *name; /* In full. */
 };
 
 struct tree_reading {
     const struct reading *reading;
     struct calls calls;
     struct node_batch batch;
-    struct list files;
-    size_t running;
-    size_t bytes; /* Content in flight from the cell. */
 };
 
 static void print_file(const struct lockctl *ctl, const char *path,
@@ -40,7 +35,6 @@ static void print_file(const struct lockctl *ctl, const char *path,
 
 static void free_file(struct requested_file *f)
 {
-    list_remove(&f->at);
     call_clear(&f->call);
     free(f->name);
     free(f);
@@ -51,53 +45,44 @@ static void request_file(struct tree_reading *t, const struct walk_item *item)
     const struct reading *r = t->reading;
     struct requested_file *f = batch_allocate(sizeof *f);
     f->name = batch_join(r->name, item->path);
-    f->size = (size_t)item->entry.stat.size;
-    list_push_back(&t->files, &f->at);
-    t->running++;
-    t->bytes += f->size;
+    calls_add(&t->calls, &f->call, (size_t)item->entry.stat.size);
     call_init(&f->call, &t->calls);
     call_begun(&f->call, lockd_get_async(r->ctl->client, f->name, &r->options,
                                          (int)r->ctl->timeout_ms, call_done, &f->call));
 }
 
-/* Waits for the oldest file, and prints it unless it was deleted since it was listed. */
-static void take_file(struct tree_reading *t)
+/* Prints the oldest files, except those that were deleted since they were listed. */
+static void take_files(struct tree_reading *t, enum calls_until until)
 {
-    struct requested_file *f = LIST_ELEMENT(t->files.next, struct requested_file, at);
-    call_wait(&f->call);
-    if (f->call.rc == LOCKD_OK) {
-        print_file(t->reading->ctl, f->name + strlen(t->reading->name) + strlen("/"),
-                   f->call.answer);
-    } else if (f->call.rc != LOCKD_E_NO_NODE && f->call.rc != LOCKD_E_WRONG_KIND) {
-        batch_failed(&t->batch, f->name, f->call.rc, f->call.answer, /* creates= */ false);
+    for (struct tree_call *call; (call = calls_next(&t->calls, until)) != NULL;) {
+        struct requested_file *f = LIST_ELEMENT(call, struct requested_file, call);
+        if (call->rc == LOCKD_OK) {
+            print_file(t->reading->ctl, f->name + strlen(t->reading->name) + strlen("/"),
+                       call->answer);
+        } else if (call->rc != LOCKD_E_NO_NODE && call->rc != LOCKD_E_WRONG_KIND) {
+            batch_failed(&t->batch, f->name, call->rc, call->answer, /* creates= */ false);
+        }
+        free_file(f);
     }
-    t->running--;
-    t->bytes -= f->size;
-    free_file(f);
 }
 
 static enum exit_code print_directory(const struct reading *r)
 {
     struct tree_reading t = {.reading = r};
     struct tree_walk walk;
-    list_init(&t.files);
-    calls_begin(&t.calls, r->ctl);
+    calls_begin(&t.calls, r->ctl, &t.batch);
     batch_begin(&t.batch, r->ctl);
-    walk_begin(&walk, &t.calls, &t.batch, r->name, &r->options);
+    walk_begin(&walk, &t.calls, r->name, &r->options);
     for (const struct walk_item *item; (item = walk_next(&walk)) != NULL && !ferror(stdout);) {
         if (item->kind == WALK_NODE && item->entry.stat.kind == LOCKD_FILE) {
             request_file(&t, item);
         }
-        while ((t.running >= CALLS_MAX || t.bytes >= CALLS_BYTES_MAX) && !t.batch.stopped) {
-            take_file(&t);
-        }
+        take_files(&t, CALLS_UNTIL_ROOM);
     }
-    while (!list_empty(&t.files) && !t.batch.stopped) {
-        take_file(&t);
-    }
+    take_files(&t, CALLS_UNTIL_EMPTY);
     calls_end(&t.calls);
     walk_end(&walk);
-    LIST_FOR_EACH(f, &t.files, struct requested_file, at) {
+    LIST_FOR_EACH(f, &t.calls.window, struct requested_file, call.at) {
         free_file(f);
     }
     return batch_end(&t.batch, /* repeat= */ false);

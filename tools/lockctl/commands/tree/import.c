@@ -160,10 +160,9 @@ static bool prepare(struct import_run *i, const char *source)
 
 static enum exit_code run(struct import_run *i, const char *source)
 {
-    list_init(&i->steps);
     list_init(&i->surplus);
     batch_begin(&i->batch, i->ctl);
-    calls_begin(&i->calls, i->ctl);
+    calls_begin(&i->calls, i->ctl, &i->batch);
     const bool refused = !prepare(i, source) || (!i->dry_run && !write_all(i));
     const bool is_json = i->ctl->output == OUTPUT_JSON;
     json_t *changes = NULL;

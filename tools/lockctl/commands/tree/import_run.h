@@ -49,9 +49,6 @@ struct import_run {
     struct tree_walk walk;
     struct list surplus; /* Each node before its directory. */
     struct lockd_session *session;
-    struct list steps;
-    size_t running;
-    size_t bytes; /* Content in flight to the cell. */
     /* The result of a stat of the target.  With LOCKD_E_DENIED, the target may or may not
      * exist. */
     enum lockd_rc found;

@@ -13,12 +13,10 @@
 
 /* A request for an entry of the source, or for a surplus node. */
 struct import_step {
-    struct list at;
     struct tree_call call;
     struct import_entry *entry;
     struct surplus *surplus;
-    size_t size; /* The bytes of content that the request sends. */
-    char *name;  /* The full name of the entry's node. */
+    char *name; /* The full name of the entry's node. */
 };
 
 /* Takes the outcome of a request. */
@@ -72,50 +70,32 @@ struct lockd_op import_put_of(const struct import_run *i, const struct import_en
 
 /* ----------------------------------------------------------------------- steps */
 
-/* `entry` is NULL for a surplus node. */
-static struct import_step *begin_step(struct import_run *i, struct import_entry *entry)
+/* `entry` is NULL for a surplus node.  `bytes` is the size of the content to be sent. */
+static struct import_step *begin_step(struct import_run *i, struct import_entry *entry,
+                                      size_t bytes)
 {
     struct import_step *s = batch_allocate(sizeof *s);
     s->entry = entry;
     s->name = entry != NULL ? import_node_name(i, entry) : NULL;
-    list_push_back(&i->steps, &s->at);
-    i->running++;
+    calls_add(&i->calls, &s->call, bytes);
     call_init(&s->call, &i->calls);
     return s;
 }
 
 static void free_step(struct import_step *s)
 {
-    list_remove(&s->at);
     call_clear(&s->call);
     free(s->name);
     free(s);
 }
 
-/* Waits for the oldest request. */
-static void take_step(struct import_run *i, step_taken *taken)
+static void take_steps(struct import_run *i, enum calls_until until, step_taken *taken)
 {
-    struct import_step *s = LIST_ELEMENT(i->steps.next, struct import_step, at);
-    call_wait(&s->call);
-    taken(i, s);
-    i->running--;
-    i->bytes -= s->size;
-    free_step(s);
-    batch_progress(&i->batch, i->done, i->list.count);
-}
-
-/* Waits until another request may be sent. */
-static void make_room(struct import_run *i, step_taken *taken)
-{
-    while ((i->running >= CALLS_MAX || i->bytes >= CALLS_BYTES_MAX) && !i->batch.stopped) {
-        take_step(i, taken);
-    }
-}
-
-static void take_all(struct import_run *i, step_taken *taken)
-{
-    while (!list_empty(&i->steps) && !i->batch.stopped) {
-        take_step(i, taken);
+    for (struct tree_call *call; (call = calls_next(&i->calls, until)) != NULL;) {
+        struct import_step *s = LIST_ELEMENT(call, struct import_step, call);
+        taken(i, s);
+        free_step(s);
+        batch_progress(&i->batch, i->done, i->list.count);
     }
 }
 
@@ -167,12 +147,12 @@ void import_compare(struct import_run *i)
     }
     lockd_answer_free(answer);
     for (size_t n = 0; rc != LOCKD_E_NO_NODE && n < i->list.count && !i->batch.stopped; n++) {
-        struct import_step *s = begin_step(i, &i->list.entries[n]);
+        struct import_step *s = begin_step(i, &i->list.entries[n], /* bytes= */ 0);
         call_begun(&s->call, lockd_stat_node_async(i->ctl->client, s->name, /* options= */ NULL,
                                                    timeout_ms, call_done, &s->call));
-        make_room(i, take_stat);
+        take_steps(i, CALLS_UNTIL_ROOM, take_stat);
     }
-    take_all(i, take_stat);
+    take_steps(i, CALLS_UNTIL_EMPTY, take_stat);
 }
 
 /* ----------------------------------------------------------------- directories */
@@ -238,13 +218,13 @@ static bool create_directories(struct import_run *i, size_t depth)
             i->done++;
             continue;
         }
-        struct import_step *s = begin_step(i, entry);
+        struct import_step *s = begin_step(i, entry, /* bytes= */ 0);
         call_begun(&s->call,
                    lockd_create_async(i->ctl->client, i->session, s->name, LOCKD_DIRECTORY,
                                       (int)i->ctl->timeout_ms, call_done, &s->call));
-        make_room(i, take_created);
+        take_steps(i, CALLS_UNTIL_ROOM, take_created);
     }
-    take_all(i, take_created);
+    take_steps(i, CALLS_UNTIL_EMPTY, take_created);
     return deeper && !i->batch.stopped;
 }
 
@@ -258,11 +238,11 @@ void import_keep_directories(struct import_run *i)
     for (size_t n = 0; n < i->list.count && !i->batch.stopped; n++) {
         struct import_entry *entry = &i->list.entries[n];
         if (entry->kind == LOCKD_DIRECTORY && entry->cell_ephemeral) {
-            struct import_step *s = begin_step(i, entry);
+            struct import_step *s = begin_step(i, entry, /* bytes= */ 0);
             call_begun(&s->call,
                        lockd_create_async(i->ctl->client, i->session, s->name, LOCKD_DIRECTORY,
                                           (int)i->ctl->timeout_ms, call_done, &s->call));
-            take_all(i, take_created);
+            take_steps(i, CALLS_UNTIL_EMPTY, take_created);
         }
     }
 }
@@ -290,9 +270,7 @@ static void write_file(struct import_run *i, struct import_entry *entry, void *c
         i->done++;
         return;
     }
-    struct import_step *s = begin_step(i, entry);
-    s->size = size;
-    i->bytes += size;
+    struct import_step *s = begin_step(i, entry, size);
     acl_warn_of_content(i->ctl, s->name, content, size);
     const struct lockd_op op = import_put_of(i, entry, s->name, content, size);
     call_begun(&s->call, lockd_write_async(i->ctl->client, i->session, &op,
@@ -305,10 +283,10 @@ static void write_files(struct import_run *i)
     for (size_t n = 0; n < i->list.count && !i->batch.stopped; n++) {
         if (i->list.entries[n].kind == LOCKD_FILE) {
             write_file(i, &i->list.entries[n], content);
-            make_room(i, take_written);
+            take_steps(i, CALLS_UNTIL_ROOM, take_written);
         }
     }
-    take_all(i, take_written);
+    take_steps(i, CALLS_UNTIL_EMPTY, take_written);
     free(content);
 }
 
@@ -332,14 +310,14 @@ static void delete_surplus(struct import_run *i, bool in_the_way)
                 node->state != SURPLUS_DUE || i->batch.stopped) {
                 continue;
             }
-            struct import_step *s = begin_step(i, /* entry= */ NULL);
+            struct import_step *s = begin_step(i, /* entry= */ NULL, /* bytes= */ 0);
             const struct lockd_op op = surplus_op(node);
             s->surplus = node;
             call_begun(&s->call, lockd_write_async(i->ctl->client, i->session, &op,
                                                    (int)i->ctl->timeout_ms, call_done, &s->call));
-            make_room(i, take_deleted);
+            take_steps(i, CALLS_UNTIL_ROOM, take_deleted);
         }
-        take_all(i, take_deleted);
+        take_steps(i, CALLS_UNTIL_EMPTY, take_deleted);
     }
 }
 
@@ -364,7 +342,7 @@ void import_write_one_by_one(struct import_run *i)
 
 void import_free_steps(struct import_run *i)
 {
-    LIST_FOR_EACH(s, &i->steps, struct import_step, at) {
+    LIST_FOR_EACH(s, &i->calls.window, struct import_step, call.at) {
         free_step(s);
     }
 }

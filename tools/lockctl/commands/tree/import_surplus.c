@@ -119,7 +119,7 @@ void surplus_find(struct import_run *i)
 {
     struct surplus *directory = NULL; /* Where the walk is, if that directory is surplus. */
     add_content(i, "", i->target_size);
-    walk_begin(&i->walk, &i->calls, &i->batch, i->target, /* options= */ NULL);
+    walk_begin(&i->walk, &i->calls, i->target, /* options= */ NULL);
     for (const struct walk_item *item; (item = walk_next(&i->walk)) != NULL;) {
         if (item->kind == WALK_END) {
             directory = directory != NULL ? directory->parent : NULL;

@@ -35,9 +35,9 @@ static enum exit_code print_tree(struct lockctl *ctl, const struct reading *r,
     struct calls calls;
     struct node_batch batch;
     struct tree_walk walk;
-    calls_begin(&calls, ctl);
+    calls_begin(&calls, ctl, &batch);
     batch_begin(&batch, ctl);
-    walk_begin(&walk, &calls, &batch, r->name, &r->options);
+    walk_begin(&walk, &calls, r->name, &r->options);
     for (const struct walk_item *item; (item = walk_next(&walk)) != NULL && !ferror(stdout);) {
         if (item->kind == WALK_NODE) {
             print_entry(l, &item->entry);

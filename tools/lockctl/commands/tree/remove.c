@@ -33,7 +33,6 @@ struct directory {
 
 /* The request to delete a node. */
 struct node_deletion {
-    struct list at;
     struct tree_call call;
     struct directory *parent;    /* The directory that contains the node. */
     struct directory *directory; /* The node itself; NULL: it is a file. */
@@ -48,10 +47,8 @@ struct removal {
     struct node_batch batch;
     struct tree_walk walk;
     struct lockd_session *session;
-    struct list directories;       /* The directories that are not deleted yet. */
-    struct directory *directory;   /* Where the walk is. */
-    struct list deletions;         /* In the order in which they were sent. */
-    size_t running;
+    struct list directories;     /* The directories that are not deleted yet. */
+    struct directory *directory; /* Where the walk is. */
     uint64_t found, deleted, revision;
 };
 
@@ -66,7 +63,6 @@ static void free_directory(struct directory *d)
 
 static void free_deletion(struct node_deletion *d)
 {
-    list_remove(&d->at);
     call_clear(&d->call);
     free(d->name);
     free(d);
@@ -88,8 +84,7 @@ static void begin_deletion(struct removal *r, char *name, struct directory *pare
     d->name = name;
     d->parent = parent;
     d->directory = directory;
-    list_push_back(&r->deletions, &d->at);
-    r->running++;
+    calls_add(&r->calls, &d->call, /* bytes= */ 0);
     call_init(&d->call, &r->calls);
     const struct lockd_op op = deletion_of(r->ctl, name);
     call_begun(&d->call, lockd_write_async(r->ctl->client, r->session, &op,
@@ -114,12 +109,8 @@ static void report_kept(struct removal *r, const struct node_deletion *d)
     }
 }
 
-/* Waits for the oldest request. */
-static void take_outcome(struct removal *r)
+static void take_outcome(struct removal *r, struct node_deletion *d)
 {
-    struct node_deletion *d = LIST_ELEMENT(r->deletions.next, struct node_deletion, at);
-    call_wait(&d->call);
-    r->running--;
     /* A node that is missing was deleted by another client, or was ephemeral. */
     if (d->call.rc != LOCKD_OK && d->call.rc != LOCKD_E_NO_NODE) {
         report_kept(r, d);
@@ -136,6 +127,13 @@ static void take_outcome(struct removal *r)
     }
     batch_progress(&r->batch, r->deleted, r->found);
     free_deletion(d);
+}
+
+static void take_outcomes(struct removal *r, enum calls_until until)
+{
+    for (struct tree_call *call; (call = calls_next(&r->calls, until)) != NULL;) {
+        take_outcome(r, LIST_ELEMENT(call, struct node_deletion, call));
+    }
 }
 
 static struct directory *enter_directory(struct removal *r, struct directory *parent,
@@ -166,9 +164,7 @@ static void take_item(struct removal *r, enum tree_walk_kind kind, enum lockd_ki
             begin_deletion(r, batch_join(r->walk.root, path), d, /* directory= */ NULL);
         }
     }
-    while (r->running >= CALLS_MAX && !r->batch.stopped) {
-        take_outcome(r);
-    }
+    take_outcomes(r, CALLS_UNTIL_ROOM);
 }
 
 /* An item of the walk, kept until it is decided how to delete the tree. */
@@ -246,7 +242,7 @@ static void take_noted(struct removal *r, struct noted_tree *t)
 static void delete_tree(struct removal *r, const char *name)
 {
     struct noted_tree *t = batch_allocate(sizeof *t);
-    walk_begin(&r->walk, &r->calls, &r->batch, name, /* options= */ NULL);
+    walk_begin(&r->walk, &r->calls, name, /* options= */ NULL);
     r->directory = enter_directory(r, /* parent= */ NULL, "");
     r->found = 1;
     for (const struct walk_item *item; (item = walk_next(&r->walk)) != NULL;) {
@@ -287,9 +283,7 @@ static void delete_node(struct removal *r, const char *name)
         begin_deletion(r, batch_join(name, ""), /* parent= */ NULL, /* directory= */ NULL);
     }
     lockd_answer_free(answer);
-    while (!list_empty(&r->deletions) && !r->batch.stopped) {
-        take_outcome(r);
-    }
+    take_outcomes(r, CALLS_UNTIL_EMPTY);
     if (r->session != NULL && !r->batch.stopped) {
         lockd_session_close(r->session, timeout_ms);
     }
@@ -319,15 +313,14 @@ static enum exit_code remove_tree(struct lockctl *ctl, const char *name,
 {
     struct removal r = {.ctl = ctl, .force = line->force, .several = line->several};
     list_init(&r.directories);
-    list_init(&r.deletions);
-    calls_begin(&r.calls, ctl);
+    calls_begin(&r.calls, ctl, &r.batch);
     batch_begin(&r.batch, ctl);
     delete_node(&r, name);
     const enum exit_code code = batch_end(&r.batch, r.deleted > 0);
     print_removal(&r, name);
     calls_end(&r.calls);
     walk_end(&r.walk);
-    LIST_FOR_EACH(d, &r.deletions, struct node_deletion, at) {
+    LIST_FOR_EACH(d, &r.calls.window, struct node_deletion, call.at) {
         free_deletion(d);
     }
     LIST_FOR_EACH(d, &r.directories, struct directory, at) {

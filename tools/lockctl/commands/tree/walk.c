@@ -67,10 +67,10 @@ static void free_item(struct tree_walk *w, struct walk_item *item)
     }
 }
 
-void walk_begin(struct tree_walk *w, struct calls *calls, struct node_batch *batch,
-                const char *root, const struct lockd_read_options *options)
+void walk_begin(struct tree_walk *w, struct calls *calls, const char *root,
+                const struct lockd_read_options *options)
 {
-    *w = (struct tree_walk){.calls = calls, .batch = batch, .root = root, .options = options};
+    *w = (struct tree_walk){.calls = calls, .root = root, .options = options};
     list_init(&w->items);
     list_init(&w->lists);
     struct walk_item *item = new_item(w, WALK_LIST, "", "");
@@ -136,7 +136,7 @@ static void report_unread(struct tree_walk *w, struct walk_item *item)
         return;
     }
     char *name = batch_join(w->root, item->path);
-    batch_failed(w->batch, name, rc, item->call.answer, /* creates= */ false);
+    batch_failed(w->calls->batch, name, rc, item->call.answer, /* creates= */ false);
     free(name);
     item->unread = true;
 }
@@ -175,13 +175,13 @@ static struct walk_item *first_list(const struct tree_walk *w)
 static void read_ahead(struct tree_walk *w)
 {
     struct walk_item *item = first_list(w);
-    while (item != NULL && !w->batch->stopped) {
+    while (item != NULL && !w->calls->batch->stopped) {
         const bool first = item == first_list(w);
         struct walk_item *next = LIST_AFTER(&w->lists, &item->list_at, struct walk_item, list_at);
         if (!first && w->held >= HELD_MAX) {
             return;
         }
-        if (item->begun && item->call.done) {
+        if (item->begun && !item->call.is_running) {
             finish_list(w, item);
             next = first_list(w); /* It may have added lists before `next`. */
         } else if (!item->begun && (first || w->running < RUNNING_MAX)) {
@@ -198,14 +198,14 @@ const struct walk_item *walk_next(struct tree_walk *w)
     free_item(w, w->taken);
     w->taken = NULL;
     struct walk_item *item = LIST_FRONT(&w->items, struct walk_item, at);
-    while (item != NULL && item->kind == WALK_LIST && !w->batch->stopped) {
+    while (item != NULL && item->kind == WALK_LIST && !w->calls->batch->stopped) {
         read_ahead(w);
         item = LIST_ELEMENT(w->items.next, struct walk_item, at);
         if (item->kind == WALK_LIST && item->begun) {
             call_wait(&item->call);
         }
     }
-    if (item != NULL && !w->batch->stopped) {
+    if (item != NULL && !w->calls->batch->stopped) {
         w->taken = item;
         list_remove(&w->taken->at);
     }

@@ -12,8 +12,6 @@
 #ifndef TOOLS_LOCKCTL_COMMANDS_TREE_WALK_H
 #define TOOLS_LOCKCTL_COMMANDS_TREE_WALK_H
 
-#include "paxos/base/list.h"
-#include "tools/lockctl/commands/tree/batch.h"
 #include "tools/lockctl/commands/tree/calls.h"
 
 enum tree_walk_kind {
@@ -37,7 +35,6 @@ struct walk_item {
 
 struct tree_walk {
     struct calls *calls;
-    struct node_batch *batch;
     const char *root; /* The full name. */
     const struct lockd_read_options *options;
     const char *omitted; /* Set it to leave out a node and what is below it; NULL: none. */
@@ -50,12 +47,12 @@ struct tree_walk {
 };
 
 /* `options` may be NULL.  All pointers must be valid until walk_end(). */
-void walk_begin(struct tree_walk *w, struct calls *calls, struct node_batch *batch,
-                const char *root, const struct lockd_read_options *options);
+void walk_begin(struct tree_walk *w, struct calls *calls, const char *root,
+                const struct lockd_read_options *options);
 
 /* Returns the next node or end of a directory, valid until the next call.  Returns NULL if
- * there are no more, or batch->stopped is set.  A directory that vanishes meanwhile counts as
- * empty.  A directory that may not be read is reported to `batch`, like a root that can't be
+ * there are no more, or the batch has stopped.  A directory that vanishes meanwhile counts as
+ * empty.  A directory that may not be read is reported to the batch, like a root that can't be
  * read. */
 const struct walk_item *walk_next(struct tree_walk *w);
 
