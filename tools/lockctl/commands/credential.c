@@ -9,7 +9,7 @@
 #include "libclient/shared/tls/credential.h"
 #include "paxos/base/hex.h"
 #include "tools/lockctl/cli/commands.h"
-#include "tools/lockctl/client/admin_request.h"
+#include "tools/lockctl/client/master.h"
 #include "tools/lockctl/commands/read.h"
 #include "tools/lockctl/os/clock.h"
 
@@ -364,30 +364,30 @@ const struct command credential_command = {
 
 /* ---------------------------------------------------------------------- whoami */
 
-static enum exit_code ask(struct admin_request *a)
+static enum exit_code ask(struct master *m)
 {
     struct wire_request request = {
         .method = OP_CLIENT_IDENTIFY, .if_generation = WIRE_ANY, .if_instance = WIRE_ANY};
     struct wire_reply reply;
     /* A follower may not know a new credential yet, but a local socket has its own principal. */
-    const bool local = cell_is_local(a->cell) &&
-                       cell_call(a->cell, /* endpoint= */ 0, &request,
-                                 clock_now_ms() + a->ctl->timeout_ms, &reply) == CELL_ANSWERED;
-    const enum exit_code code = local ? EXIT_DONE : admin_request_ask(a, &request, &reply);
+    const bool local = cell_is_local(m->cell) &&
+                       cell_call(m->cell, /* endpoint= */ 0, &request,
+                                 clock_now_ms() + m->ctl->timeout_ms, &reply) == CELL_ANSWERED;
+    const enum exit_code code = local ? EXIT_DONE : master_ask(m, &request, &reply);
     if (code != EXIT_DONE) {
         return code;
     }
     if (reply.error != WIRE_OK) {
-        (void)admin_request_refused(a, &reply);
+        (void)master_refused(m, &reply);
         return reply.error == WIRE_DENIED ? EXIT_DENIED : EXIT_OTHER;
     }
-    if (a->ctl->output == OUTPUT_JSON) {
+    if (m->ctl->output == OUTPUT_JSON) {
         printf("{\"principal\":\"%.*s\",\"identity\":\"%.*s\"%s}\n", width(reply.principal),
                reply.principal.data, width(reply.identity), reply.identity.data,
                reply.is_operator ? ",\"operator\":true" : "");
     } else {
         printf("%.*s\n", width(reply.principal), reply.principal.data);
-        print_verbose(a->ctl, /* name= */ NULL, "because of the %.*s%s", width(reply.identity),
+        print_verbose(m->ctl, /* name= */ NULL, "because of the %.*s%s", width(reply.identity),
                       reply.identity.data, reply.is_operator ? "; an operator" : "");
     }
     return EXIT_DONE;
@@ -395,16 +395,16 @@ static enum exit_code ask(struct admin_request *a)
 
 static enum exit_code cmd_whoami(struct lockctl *ctl, int argc, char **argv)
 {
-    struct admin_request a;
+    struct master m;
     parse_no_options(ctl, argc, argv);
     if (argc > optind) {
         return usage_error(ctl, "expected no arguments");
     }
-    if (!admin_request_begin(&a, ctl)) {
+    if (!master_begin(&m, ctl)) {
         return EXIT_OTHER;
     }
-    const enum exit_code code = ask(&a);
-    admin_request_end(&a);
+    const enum exit_code code = ask(&m);
+    master_end(&m);
     return code;
 }
 

@@ -6,7 +6,7 @@
  * --group, it judges all cells of the group.
  */
 #include "tools/lockctl/cli/commands.h"
-#include "tools/lockctl/client/admin_request.h"
+#include "tools/lockctl/client/master.h"
 #include "tools/lockctl/commands/survey_json.h"
 #include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/output/json_members.h"
@@ -63,15 +63,15 @@ static const struct wire_status *status_in_group(const struct cell_status *s)
     return status != NULL && status->group.size > 0 ? status : NULL;
 }
 
-/* Prints the verdict of the cell in `a->cell_status`, and names its group. */
-static enum exit_code show_cell(struct admin_request *a, uint64_t confirm_ms)
+/* Prints the verdict of the cell in `m->cell_status`, and names its group. */
+static enum exit_code show_cell(struct master *m, uint64_t confirm_ms)
 {
     struct health health = {.count = 0};
-    cell_status_confirm(a->cell, confirm_ms, &a->cell_status);
-    cell_status_judge(&a->cell_status, a->cell, a->ctl, &health);
-    const struct wire_status *status = status_in_group(&a->cell_status);
-    if (a->ctl->output == OUTPUT_JSON) {
-        json_t *object = cell_json(&health, a->cell_status.master);
+    cell_status_confirm(m->cell, confirm_ms, &m->cell_status);
+    cell_status_judge(&m->cell_status, m->cell, m->ctl, &health);
+    const struct wire_status *status = status_in_group(&m->cell_status);
+    if (m->ctl->output == OUTPUT_JSON) {
+        json_t *object = cell_json(&health, m->cell_status.master);
         if (status != NULL) {
             set_bytes(object, "cell", status->cell.data, status->cell.size);
             set_bytes(object, "group", status->group.data, status->group.size);
@@ -135,17 +135,17 @@ static enum exit_code show_unreadable(const struct lockctl *ctl, const char *tro
     return exit_code_of(&health);
 }
 
-static enum exit_code show_survey(struct admin_request *a, uint64_t step_ms, uint64_t deadline_ms)
+static enum exit_code show_survey(struct master *m, uint64_t step_ms, uint64_t deadline_ms)
 {
-    struct survey *survey = survey_new(a->ctl, /* overview_limit= */ 0);
+    struct survey *survey = survey_new(m->ctl, /* overview_limit= */ 0);
     struct survey_sample *sample = NULL;
     enum exit_code code = (enum exit_code)HEALTH_DOWN;
-    if (survey != NULL && !survey_find(survey, a->cell, &a->cell_status, deadline_ms)) {
-        code = show_unreadable(a->ctl, survey_trouble(survey));
+    if (survey != NULL && !survey_find(survey, m->cell, &m->cell_status, deadline_ms)) {
+        code = show_unreadable(m->ctl, survey_trouble(survey));
     } else if (survey == NULL || (sample = survey_settle(survey, step_ms, deadline_ms)) == NULL) {
-        print_error(a->ctl, /* name= */ NULL, "out of memory");
+        print_error(m->ctl, /* name= */ NULL, "out of memory");
     } else {
-        if (a->ctl->output == OUTPUT_JSON) {
+        if (m->ctl->output == OUTPUT_JSON) {
             print_line(survey_json(sample));
         } else {
             print_group(sample);
@@ -157,18 +157,18 @@ static enum exit_code show_survey(struct admin_request *a, uint64_t step_ms, uin
     return code;
 }
 
-static enum exit_code show_group(struct admin_request *a)
+static enum exit_code show_group(struct master *m)
 {
-    const uint64_t deadline_ms = clock_now_ms() + a->ctl->timeout_ms;
+    const uint64_t deadline_ms = clock_now_ms() + m->ctl->timeout_ms;
     /* A replica that hangs must leave time for the step that follows. */
-    const uint64_t step_ms = a->ctl->timeout_ms / 2;
-    cell_status_take(a->cell, clock_now_ms() + step_ms, &a->cell_status);
-    if (survey_first_in_group(&a->cell_status) != NULL) {
-        return show_survey(a, step_ms, deadline_ms);
+    const uint64_t step_ms = m->ctl->timeout_ms / 2;
+    cell_status_take(m->cell, clock_now_ms() + step_ms, &m->cell_status);
+    if (survey_first_in_group(&m->cell_status) != NULL) {
+        return show_survey(m, step_ms, deadline_ms);
     }
-    const enum exit_code code = show_cell(a, step_ms / 2);
-    if (a->ctl->output != OUTPUT_JSON) {
-        puts(a->cell_status.master != NULL
+    const enum exit_code code = show_cell(m, step_ms / 2);
+    if (m->ctl->output != OUTPUT_JSON) {
+        puts(m->cell_status.master != NULL
                  ? "the cell is in no group"
                  : "no group was found at these endpoints; if there is one, add the endpoints of "
                    "its other cells");
@@ -190,7 +190,7 @@ static const struct option_row health_options[] = {
 static enum exit_code cmd_health(struct lockctl *ctl, int argc, char **argv)
 {
     struct health_line line = {.group = false};
-    struct admin_request a;
+    struct master m;
     enum exit_code code;
     if (!parse_options(ctl, argc, argv, &line)) {
         return EXIT_USAGE;
@@ -198,17 +198,17 @@ static enum exit_code cmd_health(struct lockctl *ctl, int argc, char **argv)
     if (argc != optind) {
         return usage_error(ctl, "expected no arguments");
     }
-    if (!admin_request_begin(&a, ctl)) {
+    if (!master_begin(&m, ctl)) {
         return EXIT_OTHER;
     }
     if (line.group) {
-        code = show_group(&a);
+        code = show_group(&m);
     } else {
         /* Doesn't wait for a master, because the user wants to see what is wrong now. */
-        cell_status_take(a.cell, clock_now_ms() + ctl->timeout_ms, &a.cell_status);
-        code = show_cell(&a, ctl->timeout_ms);
+        cell_status_take(m.cell, clock_now_ms() + ctl->timeout_ms, &m.cell_status);
+        code = show_cell(&m, ctl->timeout_ms);
     }
-    admin_request_end(&a);
+    master_end(&m);
     return code;
 }
 

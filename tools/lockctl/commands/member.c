@@ -4,7 +4,7 @@
  */
 #include "libclient/shared/address/host_port.h"
 #include "tools/lockctl/cli/commands.h"
-#include "tools/lockctl/client/admin_request.h"
+#include "tools/lockctl/client/master.h"
 #include "tools/lockctl/os/clock.h"
 
 #include <inttypes.h>
@@ -55,50 +55,52 @@ static struct wire_request request_of(enum operation method, uint64_t id, const 
 
 /* ----------------------------------------------------------------------- list */
 
-static void print_member_json(const struct wire_member *m)
+static void print_member_json(const struct wire_member *member)
 {
     json_t *object =
-        json_pack("{s:I, s:s%, s:b, s:b}", "id", (json_int_t)m->id, "peer", m->peer.data,
-                  m->peer.size, "learner", m->learner, "heard", m->heard);
-    if (m->read_replica) {
+        json_pack("{s:I, s:s%, s:b, s:b}", "id", (json_int_t)member->id, "peer", member->peer.data,
+                  member->peer.size, "learner", member->learner, "heard", member->heard);
+    if (member->read_replica) {
         json_object_set_new(object, "read_replica", json_true());
     }
-    if (m->client.size > 0) {
-        json_object_set_new(object, "client", json_stringn(m->client.data, m->client.size));
+    if (member->client.size > 0) {
+        json_object_set_new(object, "client",
+                            json_stringn(member->client.data, member->client.size));
     }
-    if (m->heard) {
-        json_object_set_new(object, "heard_ms_ago", json_integer((json_int_t)m->heard_ms_ago));
+    if (member->heard) {
+        json_object_set_new(object, "heard_ms_ago", json_integer((json_int_t)member->heard_ms_ago));
     }
-    if (m->durable_slot > 0) {
-        json_object_set_new(object, "durable_slot", json_integer((json_int_t)m->durable_slot));
-        json_object_set_new(object, "behind", json_integer((json_int_t)m->behind));
+    if (member->durable_slot > 0) {
+        json_object_set_new(object, "durable_slot", json_integer((json_int_t)member->durable_slot));
+        json_object_set_new(object, "behind", json_integer((json_int_t)member->behind));
     }
     json_dumpf(object, stdout, JSON_COMPACT);
     putchar('\n');
     json_decref(object);
 }
 
-static void print_member(const struct wire_member *m)
+static void print_member(const struct wire_member *member)
 {
     char behind[24] = "-", heard[24] = "never";
-    if (m->durable_slot > 0) {
-        snprintf(behind, sizeof behind, "%" PRIu64, m->behind);
+    if (member->durable_slot > 0) {
+        snprintf(behind, sizeof behind, "%" PRIu64, member->behind);
     }
-    if (m->heard) {
-        snprintf(heard, sizeof heard, "%.1f", (double)m->heard_ms_ago / 1000);
+    if (member->heard) {
+        snprintf(heard, sizeof heard, "%.1f", (double)member->heard_ms_ago / 1000);
     }
-    printf("%7" PRIu64 "  %-7s  %-21.*s  %-21.*s  %10s  %7s\n", m->id,
-           m->read_replica ? "reader" : m->learner ? "learner" : "voter",
-           width(m->peer), m->peer.data,
-           m->client.size > 0 ? width(m->client) : 1, m->client.size > 0 ? m->client.data : "-",
+    printf("%7" PRIu64 "  %-7s  %-21.*s  %-21.*s  %10s  %7s\n", member->id,
+           member->read_replica ? "reader" : member->learner ? "learner" : "voter",
+           width(member->peer), member->peer.data,
+           member->client.size > 0 ? width(member->client) : 1,
+           member->client.size > 0 ? member->client.data : "-",
            behind, heard);
 }
 
-static enum exit_code list(const struct lockctl *ctl, struct admin_request *a)
+static enum exit_code list(const struct lockctl *ctl, struct master *m)
 {
-    const struct wire_status *master = admin_request_find_master(a);
+    const struct wire_status *master = master_find(m);
     if (master == NULL) {
-        return admin_request_no_master(a);
+        return master_unreached(m);
     }
     if (ctl->output != OUTPUT_JSON) {
         printf("%7s  %-7s  %-21s  %-21s  %10s  %7s\n", "REPLICA", "IS", "PEER", "CLIENT",
@@ -116,17 +118,17 @@ static enum exit_code list(const struct lockctl *ctl, struct admin_request *a)
 
 /* --------------------------------------------------------------- add and remove */
 
-static bool is_added(const struct admin_request *a, const struct wire_request *request)
+static bool is_added(const struct master *m, const struct wire_request *request)
 {
     const struct wire_member *member =
-        cell_status_member(a->cell_status.master, request->replica);
+        cell_status_member(m->cell_status.master, request->replica);
     return member != NULL && text_equals(member->peer, request->address) &&
            member->read_replica == request->read_replica;
 }
 
-static bool is_removed(const struct admin_request *a, const struct wire_request *request)
+static bool is_removed(const struct master *m, const struct wire_request *request)
 {
-    return cell_status_member(a->cell_status.master, request->replica) == NULL;
+    return cell_status_member(m->cell_status.master, request->replica) == NULL;
 }
 
 static void print_added(const struct lockctl *ctl, uint64_t id, const char *address,
@@ -150,12 +152,12 @@ static void print_added(const struct lockctl *ctl, uint64_t id, const char *addr
 
 /* Does the master receive messages of this voter?  Waits until the next one, because the last
  * one may have come just before the replica died. */
-static bool is_alive(struct admin_request *a, uint64_t id)
+static bool is_alive(struct master *m, uint64_t id)
 {
     const uint64_t start_ms = clock_now_ms();
     for (;;) {
         const uint64_t asked_ms = clock_now_ms();
-        const struct wire_status *master = admin_request_find_master(a);
+        const struct wire_status *master = master_find(m);
         const struct wire_member *member = cell_status_member(master, id);
         if (member != NULL && member->heard && asked_ms >= start_ms + member->heard_ms_ago) {
             return true;
@@ -169,17 +171,17 @@ static bool is_alive(struct admin_request *a, uint64_t id)
 
 /* An operator may replace a replica in two steps, so another member with the address of the new
  * one is no error. */
-static void warn_of_address(const struct lockctl *ctl, const struct admin_request *a,
+static void warn_of_address(const struct lockctl *ctl, const struct master *m,
                             uint64_t id, const char *address)
 {
-    const struct wire_status *master = a->cell_status.master;
+    const struct wire_status *master = m->cell_status.master;
     for (uint32_t i = 0; master != NULL && i < master->members_count; i++) {
-        const struct wire_member *m = &master->members[i];
-        if (m->id != id && text_equals(m->peer, text_of(address))) {
+        const struct wire_member *member = &master->members[i];
+        if (member->id != id && text_equals(member->peer, text_of(address))) {
             print_error(ctl, /* name= */ NULL,
                         "replica %" PRIu64 " has the same address; if it is gone for good: "
                         "lockctl member remove %" PRIu64,
-                        m->id, m->id);
+                        member->id, member->id);
         }
     }
 }
@@ -197,38 +199,39 @@ static bool has_read_replicas(const struct lockctl *ctl, const struct wire_statu
 }
 
 /* Refuses to add a member again as the other kind. */
-static enum exit_code refuse_other_kind(const struct lockctl *ctl, const struct wire_member *m)
+static enum exit_code refuse_other_kind(const struct lockctl *ctl, const struct wire_member *member)
 {
     print_error(ctl, /* name= */ NULL, "replica %" PRIu64 " is already a member, %s %" PRIu64,
-                m->id,
-                m->read_replica ? "as a read replica; to give it a vote: lockctl member promote"
-                                : "and can't become a read replica; add one with a new id, "
-                                  "after: lockctl member remove",
-                m->id);
+                member->id,
+                member->read_replica
+                    ? "as a read replica; to give it a vote: lockctl member promote"
+                    : "and can't become a read replica; add one with a new id, "
+                      "after: lockctl member remove",
+                member->id);
     return EXIT_CONFLICT;
 }
 
 /* If the replica is a member already, an interrupted call has added it.  Then this prints only
  * the instructions.  But they don't help if a store under this id was lost. */
-static enum exit_code add(const struct lockctl *ctl, struct admin_request *a, uint64_t id,
+static enum exit_code add(const struct lockctl *ctl, struct master *m, uint64_t id,
                           const char *address, bool read_replica)
 {
     struct wire_request request = request_of(OP_MEMBER_ADD, id, address);
     request.read_replica = read_replica;
     enum exit_code code = EXIT_DONE;
-    if (admin_request_find_master(a) == NULL) {
-        return admin_request_no_master(a);
+    if (master_find(m) == NULL) {
+        return master_unreached(m);
     }
-    if (read_replica && !has_read_replicas(ctl, a->cell_status.master)) {
+    if (read_replica && !has_read_replicas(ctl, m->cell_status.master)) {
         return EXIT_CONFLICT;
     }
-    const struct wire_member *member = cell_status_member(a->cell_status.master, id);
+    const struct wire_member *member = cell_status_member(m->cell_status.master, id);
     if (member != NULL && member->read_replica != read_replica) {
         return refuse_other_kind(ctl, member);
     }
-    if (!is_added(a, &request)) {
-        code = admin_request_run(a, &request, is_added);
-    } else if (!member->learner && !is_alive(a, id)) {
+    if (!is_added(m, &request)) {
+        code = master_change(m, &request, is_added);
+    } else if (!member->learner && !is_alive(m, id)) {
         print_error(
             ctl, /* name= */ NULL,
             "replica %" PRIu64 " is already a voter, but the master has no contact with it.  Start "
@@ -240,16 +243,16 @@ static enum exit_code add(const struct lockctl *ctl, struct admin_request *a, ui
     if (code == EXIT_DONE) {
         print_added(ctl, id, address, read_replica);
         fflush(stdout);
-        warn_of_address(ctl, a, id, address);
+        warn_of_address(ctl, m, id, address);
     }
     return code;
 }
 
-static enum exit_code remove_member(const struct lockctl *ctl, struct admin_request *a,
+static enum exit_code remove_member(const struct lockctl *ctl, struct master *m,
                                     uint64_t id)
 {
     struct wire_request request = request_of(OP_MEMBER_REMOVE, id, "");
-    const enum exit_code code = admin_request_run(a, &request, is_removed);
+    const enum exit_code code = master_change(m, &request, is_removed);
     if (code == EXIT_DONE && ctl->output == OUTPUT_JSON) {
         printf("{\"replica\":%" PRIu64 ",\"member\":false}\n", id);
     } else if (code == EXIT_DONE) {
@@ -259,33 +262,33 @@ static enum exit_code remove_member(const struct lockctl *ctl, struct admin_requ
     return code;
 }
 
-static bool is_promoted(const struct admin_request *a, const struct wire_request *request)
+static bool is_promoted(const struct master *m, const struct wire_request *request)
 {
-    const struct wire_member *member = cell_status_member(a->cell_status.master, request->replica);
+    const struct wire_member *member = cell_status_member(m->cell_status.master, request->replica);
     return member != NULL && !member->read_replica;
 }
 
 /* Succeeds for any member that isn't a read replica, so an interrupted call can be repeated. */
-static enum exit_code promote(const struct lockctl *ctl, struct admin_request *a, uint64_t id)
+static enum exit_code promote(const struct lockctl *ctl, struct master *m, uint64_t id)
 {
     struct wire_request request = request_of(OP_MEMBER_PROMOTE, id, "");
-    if (admin_request_find_master(a) == NULL) {
-        return admin_request_no_master(a);
+    if (master_find(m) == NULL) {
+        return master_unreached(m);
     }
-    if (!has_read_replicas(ctl, a->cell_status.master)) {
+    if (!has_read_replicas(ctl, m->cell_status.master)) {
         return EXIT_CONFLICT;
     }
-    const struct wire_member *member = cell_status_member(a->cell_status.master, id);
+    const struct wire_member *member = cell_status_member(m->cell_status.master, id);
     const bool votes = member != NULL && !member->learner;
-    if (member != NULL && member->read_replica && !is_alive(a, id)) {
+    if (member != NULL && member->read_replica && !is_alive(m, id)) {
         print_error(ctl, /* name= */ NULL,
                     "the master has no contact with replica %" PRIu64 ", so it stays a read "
                     "replica.  Start it first; see: lockctl health",
                     id);
         return EXIT_CONFLICT;
     }
-    const bool done = member != NULL && is_promoted(a, &request);
-    const enum exit_code code = done ? EXIT_DONE : admin_request_run(a, &request, is_promoted);
+    const bool done = member != NULL && is_promoted(m, &request);
+    const enum exit_code code = done ? EXIT_DONE : master_change(m, &request, is_promoted);
     if (code == EXIT_DONE && ctl->output == OUTPUT_JSON) {
         printf("{\"replica\":%" PRIu64 ",\"member\":true,\"read_replica\":false}\n", id);
     } else if (code == EXIT_DONE) {
@@ -314,12 +317,12 @@ static uint64_t highest_id(const struct wire_status *master)
 
 /* Removes the dead replica before it adds the new one.  In the other order the new one's vote
  * could raise the majority that the running replicas must reach without the dead one. */
-static enum exit_code replace(const struct lockctl *ctl, struct admin_request *a, uint64_t old,
+static enum exit_code replace(const struct lockctl *ctl, struct master *m, uint64_t old,
                               uint64_t new, const char *address, bool read_replica)
 {
-    const struct wire_status *master = admin_request_find_master(a);
+    const struct wire_status *master = master_find(m);
     if (master == NULL) {
-        return admin_request_no_master(a);
+        return master_unreached(m);
     }
     const struct wire_member *leaving = cell_status_member(master, old);
     const struct wire_member *coming = cell_status_member(master, new);
@@ -369,13 +372,13 @@ static enum exit_code replace(const struct lockctl *ctl, struct admin_request *a
                         " to %" PRIu32 " members",
                         new, master->members_count, master->members_count - 1);
         }
-        const enum exit_code code = remove_member(ctl, a, old);
+        const enum exit_code code = remove_member(ctl, m, old);
         if (code != EXIT_DONE) {
             return code;
         }
         fflush(stdout);
     }
-    return add(ctl, a, new, address, read_replica);
+    return add(ctl, m, new, address, read_replica);
 }
 
 /* -------------------------------------------------------------------- commands */
@@ -398,31 +401,31 @@ static enum exit_code refuse_arguments(const struct lockctl *ctl, const char *ve
     return expect_verb(ctl);
 }
 
-static enum exit_code run_member(const struct lockctl *ctl, struct admin_request *a, int count,
+static enum exit_code run_member(const struct lockctl *ctl, struct master *m, int count,
                                  char **arguments, bool read_replica)
 {
     const char *verb = count > 0 ? arguments[0] : "";
     uint64_t id, new;
     if (strcmp(verb, "list") == 0 && count == 1) {
-        return list(ctl, a);
+        return list(ctl, m);
     }
     if (strcmp(verb, "add") == 0 && count == 3) {
         return take_id(ctl, "ID", arguments[1], &id) && take_address(ctl, arguments[2])
-                   ? add(ctl, a, id, arguments[2], read_replica)
+                   ? add(ctl, m, id, arguments[2], read_replica)
                    : EXIT_USAGE;
     }
     if (strcmp(verb, "promote") == 0 && count == 2) {
-        return take_id(ctl, "ID", arguments[1], &id) ? promote(ctl, a, id) : EXIT_USAGE;
+        return take_id(ctl, "ID", arguments[1], &id) ? promote(ctl, m, id) : EXIT_USAGE;
     }
     if (strcmp(verb, "remove") == 0 && count == 2) {
-        return take_id(ctl, "ID", arguments[1], &id) ? remove_member(ctl, a, id) : EXIT_USAGE;
+        return take_id(ctl, "ID", arguments[1], &id) ? remove_member(ctl, m, id) : EXIT_USAGE;
     }
     if (strcmp(verb, "replace") == 0 && count == 4) {
         if (!take_id(ctl, "OLD", arguments[1], &id) ||
             !take_id(ctl, "NEW", arguments[2], &new) || !take_address(ctl, arguments[3])) {
             return EXIT_USAGE;
         }
-        return new > id ? replace(ctl, a, id, new, arguments[3], read_replica)
+        return new > id ? replace(ctl, m, id, new, arguments[3], read_replica)
                         : usage_error(ctl, "the new id must be higher than any earlier one");
     }
     return refuse_arguments(ctl, verb);
@@ -439,18 +442,18 @@ static const struct option_row member_options[] = {
 
 static enum exit_code cmd_member(struct lockctl *ctl, int argc, char **argv)
 {
-    struct admin_request a;
+    struct master m;
     struct member_options options = {.read_replica = false};
     if (!parse_options(ctl, argc, argv, &options) ||
         (argc > optind && !check_verb_options(ctl, argv[optind]))) {
         return EXIT_USAGE;
     }
-    if (!admin_request_begin(&a, ctl)) {
+    if (!master_begin(&m, ctl)) {
         return EXIT_OTHER;
     }
     const enum exit_code code =
-        run_member(ctl, &a, argc - optind, argv + optind, options.read_replica);
-    admin_request_end(&a);
+        run_member(ctl, &m, argc - optind, argv + optind, options.read_replica);
+    master_end(&m);
     return code;
 }
 
@@ -478,29 +481,29 @@ const struct command member_command = {
 
 /* -------------------------------------------------------------------- transfer */
 
-static bool is_successor(const struct admin_request *a, uint64_t to, uint64_t master)
+static bool is_successor(const struct master *m, uint64_t to, uint64_t master)
 {
-    return to != 0 ? master == to : master != a->first_master;
+    return to != 0 ? master == to : master != m->first_master;
 }
 
-static bool is_transferred(const struct admin_request *a, const struct wire_request *request)
+static bool is_transferred(const struct master *m, const struct wire_request *request)
 {
-    return is_successor(a, request->replica, a->cell_status.master->replica);
+    return is_successor(m, request->replica, m->cell_status.master->replica);
 }
 
-static enum exit_code transfer(const struct lockctl *ctl, struct admin_request *a, uint64_t to)
+static enum exit_code transfer(const struct lockctl *ctl, struct master *m, uint64_t to)
 {
     struct wire_request request = request_of(OP_CELL_TRANSFER, to, "");
-    const struct wire_status *status = admin_request_find_master(a);
-    if (status != NULL && !is_transferred(a, &request)) {
-        const enum exit_code code = admin_request_run(a, &request, is_transferred);
+    const struct wire_status *status = master_find(m);
+    if (status != NULL && !is_transferred(m, &request)) {
+        const enum exit_code code = master_change(m, &request, is_transferred);
         if (code != EXIT_DONE) {
             return code;
         }
-        status = admin_request_find_successor(a);
+        status = master_find_successor(m);
     }
     if (status == NULL) {
-        return admin_request_no_master(a);
+        return master_unreached(m);
     }
     const uint64_t master = status->serving ? status->replica : status->master;
     if (ctl->output == OUTPUT_JSON) {
@@ -508,12 +511,12 @@ static enum exit_code transfer(const struct lockctl *ctl, struct admin_request *
     } else {
         printf("replica %" PRIu64 " is the master, epoch %" PRIu64 "\n", master, status->epoch);
     }
-    return is_successor(a, to, master) ? EXIT_DONE : EXIT_AGAIN;
+    return is_successor(m, to, master) ? EXIT_DONE : EXIT_AGAIN;
 }
 
 static enum exit_code cmd_transfer(struct lockctl *ctl, int argc, char **argv)
 {
-    struct admin_request a;
+    struct master m;
     uint64_t to = 0;
     parse_no_options(ctl, argc, argv);
     if (argc - optind > 1) {
@@ -522,11 +525,11 @@ static enum exit_code cmd_transfer(struct lockctl *ctl, int argc, char **argv)
     if (argc > optind && !take_id(ctl, "ID", argv[optind], &to)) {
         return EXIT_USAGE;
     }
-    if (!admin_request_begin(&a, ctl)) {
+    if (!master_begin(&m, ctl)) {
         return EXIT_OTHER;
     }
-    const enum exit_code code = transfer(ctl, &a, to);
-    admin_request_end(&a);
+    const enum exit_code code = transfer(ctl, &m, to);
+    master_end(&m);
     return code;
 }
 

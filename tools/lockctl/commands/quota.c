@@ -2,11 +2,9 @@
  *
  * quota.c -- lockctl quota: shows and sets the limits of a directory or a principal.
  */
-#include "tools/lockctl/client/admin_request.h"
+#include "tools/lockctl/client/master.h"
 
 #include "tools/lockctl/cli/commands.h"
-#include "tools/lockctl/client/follow.h"
-#include "tools/lockctl/os/clock.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,13 +12,14 @@
 
 struct quota_query {
     const struct lockctl *ctl;
-    struct admin_request request;
+    struct master master;
     char *name;            /* The directory's full name; malloc'ed; NULL: none. */
     const char *principal; /* NULL: none. */
     bool sets_nodes, sets_bytes, removes;
-    uint64_t nodes, bytes;         /* LOCKD_ANY: no limit. */
-    char cell[GROUP_NAME_MAX + 1]; /* In a group, the cell whose quotas are shown; else "". */
-    bool omits_cells;              /* The other cells of the group aren't asked. */
+    uint64_t nodes, bytes; /* LOCKD_ANY: no limit. */
+    struct master_cells cells;
+    const char *cell; /* In a group, the cell whose quotas are shown; else "". */
+    bool omits_cells; /* The other cells of the group aren't asked. */
     size_t found;
     bool is_set; /* The cell has accepted the new limits. */
 };
@@ -50,11 +49,11 @@ static enum exit_code ask(struct quota_query *q, struct wire_request request,
                           struct wire_reply *ret_reply)
 {
     request.if_generation = request.if_instance = WIRE_ANY;
-    const enum exit_code code = admin_request_ask(&q->request, &request, ret_reply);
+    const enum exit_code code = master_ask(&q->master, &request, ret_reply);
     if (code != EXIT_DONE || ret_reply->error == WIRE_OK || ret_reply->error == WIRE_NO_NODE) {
         return code;
     }
-    (void)admin_request_refused(&q->request, ret_reply);
+    (void)master_refused(&q->master, ret_reply);
     return ret_reply->error == WIRE_DENIED ? EXIT_DENIED : EXIT_OTHER;
 }
 
@@ -137,34 +136,15 @@ static void print_one(struct quota_query *q, const struct wire_quota *quota)
     free(principal);
 }
 
-/* Shows the quotas of each cell in the map, and continues after a cell that fails. */
-static enum exit_code show_group(struct quota_query *q)
+/* Shows the quotas of each listed cell, and continues after a cell that fails. */
+static enum exit_code show_cells(struct quota_query *q)
 {
-    struct admin_request *a = &q->request;
-    struct group_map map;
-    if (!follow_read_map(a, clock_now_ms() + q->ctl->timeout_ms, &map)) {
-        return admin_request_no_master(a);
-    }
-    struct {
-        char name[GROUP_NAME_MAX + 1], endpoints[GROUP_ENDPOINTS_MAX + 1];
-    } cells[GROUP_CELLS_MAX] = {{.name = ""}}; /* The next request overwrites the map. */
-    for (uint32_t i = 0; i < map.cells_count; i++) {
-        memcpy(cells[i].name, map.cells[i].name.data, map.cells[i].name.size);
-        memcpy(cells[i].endpoints, map.cells[i].endpoints.data, map.cells[i].endpoints.size);
-    }
-    /* First the cell of --endpoints, which the map may have with other addresses. */
-    char first[GROUP_NAME_MAX + 1];
-    memcpy(first, q->cell, sizeof first);
-    enum exit_code code = read_quotas(q, print_one);
-    for (uint32_t i = 0; i < map.cells_count; i++) {
-        if (strcmp(cells[i].name, first) == 0) {
-            continue;
-        }
-        memcpy(q->cell, cells[i].name, sizeof q->cell);
-        const enum exit_code next = admin_request_use_endpoints(a, cells[i].endpoints)
-                                        ? read_quotas(q, print_one)
-                                        : EXIT_OTHER;
-        if (next != EXIT_DONE) {
+    enum exit_code code = EXIT_DONE;
+    for (uint32_t i = 0; i < q->cells.count; i++) {
+        q->cell = q->name == NULL ? q->cells.all[i].name : "";
+        const enum exit_code next =
+            master_go_to(&q->master, &q->cells, i) ? read_quotas(q, print_one) : EXIT_OTHER;
+        if (next != EXIT_DONE && i > 0) {
             print_error(q->ctl, /* name= */ NULL,
                         "the answer is incomplete: quotas of the cell %s are missing; see: "
                         "lockctl group show",
@@ -177,20 +157,14 @@ static enum exit_code show_group(struct quota_query *q)
 
 static enum exit_code show(struct quota_query *q)
 {
-    const struct wire_status *master = admin_request_find_master(&q->request);
-    if (master == NULL) {
-        return admin_request_no_master(&q->request);
+    const bool with_others = !is_single(q);
+    enum exit_code code = master_list_cells(&q->master, with_others, &q->cells);
+    if (code != EXIT_DONE) {
+        return code;
     }
-    const bool of_group = q->name == NULL && master->group.size > 0;
-    /* The rights of a local socket don't reach other cells. */
-    const bool local = strncmp(q->ctl->endpoints, "unix:", strlen("unix:")) == 0;
-    if (of_group) {
-        snprintf(q->cell, sizeof q->cell, "%.*s", width(master->cell), master->cell.data);
-    }
-    q->omits_cells = of_group && (local || q->principal != NULL);
+    q->omits_cells = q->name == NULL && q->cells.is_partial;
     q->found = 0;
-    const enum exit_code code =
-        of_group && !q->omits_cells ? show_group(q) : read_quotas(q, print_one);
+    code = show_cells(q);
     if (code != EXIT_DONE && q->found > 0 && q->ctl->output == OUTPUT_JSON) {
         puts("{\"more\":true}");
     } else if (code == EXIT_DONE && q->omits_cells && !q->is_set) {
@@ -204,22 +178,13 @@ static enum exit_code show(struct quota_query *q)
                     "there is no quota that you may see; operators see all that exist, and so "
                     "does root on the machine of the master%s%s: lockctl --endpoints "
                     "unix:DATA_DIR/lockd.sock quota",
-                    q->request.followed[0] != 0 ? " of the cell " : "", q->request.followed);
-        admin_request_note_detour(&q->request);
+                    q->master.followed[0] != 0 ? " of the cell " : "", q->master.followed);
+        master_note_detour(&q->master);
     }
     return code;
 }
 
 /* ------------------------------------------------------------------- setting */
-
-/* The cell's status doesn't show whether a quota was set, and repeating the request does no
- * harm. */
-static bool is_executed(const struct admin_request *a, const struct wire_request *request)
-{
-    (void)a;
-    (void)request;
-    return false;
-}
 
 /* Keeps the current value of each limit that the command line doesn't give. */
 static void keep_limits(struct quota_query *q, const struct wire_quota *quota)
@@ -246,7 +211,7 @@ static enum exit_code set(struct quota_query *q)
     } else {
         request.principal = text_of(q->principal);
     }
-    return admin_request_run(&q->request, &request, is_executed);
+    return master_change(&q->master, &request, /* is_executed= */ NULL);
 }
 
 /* ------------------------------------------------------------------- command */
@@ -312,14 +277,14 @@ static enum exit_code cmd_quota(struct lockctl *ctl, int argc, char **argv)
     enum exit_code code = EXIT_USAGE;
     if (take_line(&q, argc, argv)) {
         code = EXIT_OTHER;
-        if (admin_request_begin(&q.request, ctl)) {
-            q.request.name = q.name;
+        if (master_begin(&q.master, ctl)) {
+            q.master.name = q.name;
             const bool sets = q.sets_nodes || q.sets_bytes;
             const bool removes = sets && q.nodes == LOCKD_ANY && q.bytes == LOCKD_ANY;
             code = sets ? set(&q) : EXIT_DONE;
             q.is_set = sets;
             code = code == EXIT_DONE && !removes ? show(&q) : code;
-            admin_request_end(&q.request);
+            master_end(&q.master);
         }
     }
     free(q.name);

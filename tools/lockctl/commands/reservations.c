@@ -44,26 +44,26 @@ static const struct view *choose_view(const struct cell_status *s)
 
 /* Requests the replica's overview, which is valid until the next request.  Returns NULL, with a
  * message, on failure. */
-static const struct wire_overview *request_overview(struct admin_request *a,
+static const struct wire_overview *request_overview(struct master *m,
                                                     const struct view *view)
 {
-    const size_t endpoint = (size_t)(view - a->cell_status.views);
+    const size_t endpoint = (size_t)(view - m->cell_status.views);
     struct wire_request request = {.method = OP_CELL_OVERVIEW,
                                    .limit = WIRE_OVERVIEW_RESERVATIONS,
                                    .if_generation = WIRE_ANY,
                                    .if_instance = WIRE_ANY};
     struct wire_reply reply;
     const bool answered =
-        cell_call(a->cell, endpoint, &request,
+        cell_call(m->cell, endpoint, &request,
                   clock_now_ms() + CELL_PATIENCE_MS, &reply) == CELL_ANSWERED;
     if (answered && reply.error == WIRE_OK) {
         return reply.overview;
     }
     const struct wire_text why =
-        answered ? reply.message : text_of(cell_trouble(a->cell, endpoint));
+        answered ? reply.message : text_of(cell_trouble(m->cell, endpoint));
     fflush(stdout);
-    print_error(a->ctl, /* name= */ NULL, "%s didn't list its reservations: %.*s; try again",
-                cell_endpoint(a->cell, endpoint), width(why), why.data);
+    print_error(m->ctl, /* name= */ NULL, "%s didn't list its reservations: %.*s; try again",
+                cell_endpoint(m->cell, endpoint), width(why), why.data);
     return NULL;
 }
 
@@ -94,10 +94,10 @@ static void print_reservation(const struct wire_reservation *r)
     }
 }
 
-void reservations_print(struct admin_request *a)
+void reservations_print(struct master *m)
 {
-    const struct view *view = choose_view(&a->cell_status);
-    const struct wire_overview *overview = view != NULL ? request_overview(a, view) : NULL;
+    const struct view *view = choose_view(&m->cell_status);
+    const struct wire_overview *overview = view != NULL ? request_overview(m, view) : NULL;
     if (overview == NULL) {
         return;
     }
@@ -113,13 +113,13 @@ void reservations_print(struct admin_request *a)
     }
 }
 
-json_t *reservations_json(struct admin_request *a)
+json_t *reservations_json(struct master *m)
 {
-    const struct view *view = choose_view(&a->cell_status);
-    if (view == NULL || request_overview(a, view) == NULL) {
+    const struct view *view = choose_view(&m->cell_status);
+    if (view == NULL || request_overview(m, view) == NULL) {
         return NULL;
     }
-    const struct wire_text line = cell_reply_line(a->cell);
+    const struct wire_text line = cell_reply_line(m->cell);
     json_t *root = json_loadb(line.data, line.size, JSON_ALLOW_NUL, NULL);
     json_t *list =
         json_incref(json_object_get(json_object_get(root, "result"), "reservations"));

@@ -8,7 +8,7 @@
 #ifndef TOOLS_LOCKCTL_COMMANDS_RESERVATIONS_H
 #define TOOLS_LOCKCTL_COMMANDS_RESERVATIONS_H
 
-#include "tools/lockctl/client/admin_request.h"
+#include "tools/lockctl/client/master.h"
 
 #include <jansson.h>
 
@@ -18,8 +18,8 @@ void reservations_print_counts(const struct wire_status *status);
 
 /* Both functions request the list of reservations from the master or, without a master, from
  * the replica that has applied the most.  They request nothing if that replica's status has no
- * reservation.  `a` must have a status. */
-void reservations_print(struct admin_request *a);
-json_t *reservations_json(struct admin_request *a); /* Returns a new array, or NULL. */
+ * reservation.  `m` must have a status. */
+void reservations_print(struct master *m);
+json_t *reservations_json(struct master *m); /* Returns a new array, or NULL. */
 
 #endif

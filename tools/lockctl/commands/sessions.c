@@ -5,8 +5,6 @@
 #include "tools/lockctl/commands/sessions.h"
 
 #include "tools/lockctl/cli/commands.h"
-#include "tools/lockctl/client/follow.h"
-#include "tools/lockctl/os/clock.h"
 #include "tools/lockctl/output/json_members.h"
 
 #include <inttypes.h>
@@ -18,54 +16,16 @@ enum { IDS_MAX = 1000 };
 
 /* --------------------------------------------------------------------- cells */
 
-static void add_cells(struct sessions_query *s, const struct group_map *map)
-{
-    for (uint32_t i = 0; i < map->cells_count; i++) {
-        const struct group_cell *other = &map->cells[i];
-        if (!group_is_word(other->name, s->cells[0].name)) {
-            struct sessions_cell *cell = &s->cells[s->cells_count++];
-            memcpy(cell->name, other->name.data, other->name.size);
-            memcpy(cell->endpoints, other->endpoints.data, other->endpoints.size);
-        }
-    }
-}
-
 static enum exit_code find_cells(struct sessions_query *s)
 {
-    const struct wire_status *master = admin_request_find_master(&s->request);
-    if (master == NULL) {
-        return admin_request_no_master(&s->request);
-    }
-    s->cells_count = 1;
-    if (master->group.size == 0) {
-        return EXIT_DONE;
-    }
-    snprintf(s->cells[0].name, sizeof s->cells[0].name, "%.*s", width(master->cell),
-             master->cell.data);
-    if (cell_is_local(s->request.cell)) {
+    const enum exit_code code = master_list_cells(&s->master, /* with_others= */ true, &s->cells);
+    if (code == EXIT_DONE && s->cells.is_partial) {
         print_error(s->ctl, /* name= */ NULL,
                     "a local socket reaches only the cell %s; for the others, see: lockctl "
                     "group show",
-                    s->cells[0].name);
-        return EXIT_DONE;
+                    s->cells.all[0].name);
     }
-    struct group_map map;
-    if (!follow_read_map(&s->request, clock_now_ms() + s->ctl->timeout_ms, &map)) {
-        return admin_request_no_master(&s->request);
-    }
-    add_cells(s, &map);
-    return EXIT_DONE;
-}
-
-bool sessions_go_to(struct sessions_query *s, uint32_t cell)
-{
-    const char *endpoints = cell == 0 ? s->ctl->endpoints : s->cells[cell].endpoints;
-    if (cell != s->at && !admin_request_use_endpoints(&s->request, endpoints)) {
-        print_error(s->ctl, /* name= */ NULL, "the endpoints %s can't be used", endpoints);
-        return false;
-    }
-    s->at = cell;
-    return true;
+    return code;
 }
 
 static enum exit_code read_pages(struct sessions_query *s, struct wire_request *request,
@@ -73,7 +33,7 @@ static enum exit_code read_pages(struct sessions_query *s, struct wire_request *
 {
     for (;;) {
         struct wire_reply reply;
-        const enum exit_code code = admin_request_ask(&s->request, request, &reply);
+        const enum exit_code code = master_ask(&s->master, request, &reply);
         if (code != EXIT_DONE) {
             return code;
         }
@@ -91,7 +51,7 @@ static enum exit_code read_pages(struct sessions_query *s, struct wire_request *
             return EXIT_USAGE;
         }
         if (reply.error != WIRE_OK) {
-            return admin_request_refused(&s->request, &reply);
+            return master_refused(&s->master, &reply);
         }
         for (uint32_t i = 0; i < reply.sessions->sessions_count; i++) {
             visit(s, &reply.sessions->sessions[i], context);
@@ -114,13 +74,14 @@ enum exit_code sessions_read(struct sessions_query *s, uint32_t cell, struct wir
                              sessions_visit *visit, void *context)
 {
     filter.method = OP_SESSION_LIST;
-    const enum exit_code code =
-        sessions_go_to(s, cell) ? read_pages(s, &filter, visit, context) : EXIT_OTHER;
-    s->cells[cell].failed = code != EXIT_DONE;
-    if (code != EXIT_DONE && s->cells_count > 1 && !is_bad_filter(&filter, code)) {
+    const enum exit_code code = master_go_to(&s->master, &s->cells, cell)
+                                    ? read_pages(s, &filter, visit, context)
+                                    : EXIT_OTHER;
+    s->failed[cell] = code != EXIT_DONE;
+    if (code != EXIT_DONE && s->cells.count > 1 && !is_bad_filter(&filter, code)) {
         print_error(s->ctl, /* name= */ NULL,
                     "the sessions of the cell %s are missing; see: lockctl group show",
-                    s->cells[cell].name);
+                    s->cells.all[cell].name);
     }
     return code;
 }
@@ -140,8 +101,8 @@ void sessions_print_json(const struct sessions_query *s, const struct wire_sessi
     json_t *listed = json_loadb(text.data, text.size, /* flags= */ 0, /* error= */ NULL);
     json_t *object = json_object();
     json_object_set(object, "session", json_object_get(listed, "session"));
-    if (s->cells[s->at].name[0] != 0) {
-        set_text(object, "cell", s->cells[s->at].name);
+    if (s->cells.all[s->cells.at].name[0] != 0) {
+        set_text(object, "cell", s->cells.all[s->cells.at].name);
     }
     json_object_update(object, listed);
     print_line(object);
@@ -152,8 +113,8 @@ void sessions_print_json(const struct sessions_query *s, const struct wire_sessi
 /* The label comes last, so that it can't pass for one of the other facts. */
 void sessions_print_label(const struct sessions_query *s, const struct wire_session *session)
 {
-    if (s->cells[s->at].name[0] != 0) {
-        printf(", cell %s", s->cells[s->at].name);
+    if (s->cells.all[s->cells.at].name[0] != 0) {
+        printf(", cell %s", s->cells.all[s->cells.at].name);
     }
     fputs(session->label.size > 0 ? ": " : "", stdout);
     print_escaped(session->label.data, session->label.size);
@@ -233,7 +194,7 @@ static enum exit_code list(struct sessions_query *s, struct sessions_line *line)
         filter.name = text_of(line->lock);
     }
     enum exit_code code = EXIT_DONE;
-    for (uint32_t cell = 0; cell < s->cells_count; cell++) {
+    for (uint32_t cell = 0; cell < s->cells.count; cell++) {
         const enum exit_code next = sessions_read(s, cell, filter, show, line);
         if (is_bad_filter(&filter, next) && line->found == 0) {
             return next;
@@ -327,13 +288,13 @@ static enum exit_code cmd_sessions(struct lockctl *ctl, int argc, char **argv)
     enum exit_code code = EXIT_USAGE;
     if (take_line(ctl, argc, argv, &line)) {
         code = EXIT_OTHER;
-        if (admin_request_begin(&s.request, ctl)) {
+        if (master_begin(&s.master, ctl)) {
             code = find_cells(&s);
             if (code == EXIT_DONE) {
                 code = line.ends ? sessions_end(&s, line.ids, line.ids_count, line.waits)
                                  : list(&s, &line);
             }
-            admin_request_end(&s.request);
+            master_end(&s.master);
         }
     }
     free(line.lock);

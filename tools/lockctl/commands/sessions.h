@@ -6,31 +6,19 @@
 #ifndef TOOLS_LOCKCTL_COMMANDS_SESSIONS_H
 #define TOOLS_LOCKCTL_COMMANDS_SESSIONS_H
 
-#include "tools/lockctl/client/admin_request.h"
-
-struct sessions_cell {
-    char name[GROUP_NAME_MAX + 1]; /* "" outside a group. */
-    char endpoints[GROUP_ENDPOINTS_MAX + 1];
-    bool failed; /* The cell gave no answer, so it isn't asked again. */
-};
+#include "tools/lockctl/client/master.h"
 
 struct sessions_query {
     const struct lockctl *ctl;
-    struct admin_request request;
-    /* The first cell is the one that --endpoints names. */
-    struct sessions_cell cells[GROUP_CELLS_MAX + 1];
-    uint32_t cells_count;
-    uint32_t at; /* The cell that `request` reaches. */
+    struct master master;
+    struct master_cells cells;
+    bool failed[GROUP_CELLS_MAX + 1]; /* The cell gave no answer, so it isn't asked again. */
 };
 
-/* Receives a session of the cell `s->at`.  The session is borrowed, and the callback must not
+/* Receives a session of the cell `s->cells.at`.  The session is borrowed, and the callback must not
  * send a request. */
 typedef void sessions_visit(struct sessions_query *s, const struct wire_session *session,
                             void *context);
-
-/* Directs further requests to the cell with this index.  Returns false, with a message, on
- * failure. */
-bool sessions_go_to(struct sessions_query *s, uint32_t cell);
 
 /* Visits the sessions of a cell that match the filters of a session.list request.  Prints the
  * reason for a failure. */

@@ -33,7 +33,7 @@ static void note(struct sessions_query *s, const struct wire_session *session, v
 {
     struct ending_session *t = context;
     t->exists = true;
-    t->cell = s->at;
+    t->cell = s->cells.at;
     snprintf(t->label, sizeof t->label, "%.*s", width(session->label), session->label.data);
     snprintf(t->principal, sizeof t->principal, "%.*s", width(session->principal),
              session->principal.data);
@@ -61,34 +61,25 @@ static enum exit_code look(struct sessions_query *s, struct ending_session *t, u
 static enum exit_code report_missing(struct sessions_query *s, const struct ending_session *t,
                                      const struct wire_request *request)
 {
-    for (uint32_t cell = 0; cell < s->cells_count; cell++) {
+    for (uint32_t cell = 0; cell < s->cells.count; cell++) {
         struct wire_reply reply;
-        const enum exit_code code = sessions_go_to(s, cell)
-                                        ? admin_request_ask(&s->request, request, &reply)
+        const enum exit_code code = master_go_to(&s->master, &s->cells, cell)
+                                        ? master_ask(&s->master, request, &reply)
                                         : EXIT_OTHER;
         if (code != EXIT_DONE) {
             return code;
         }
         if (reply.error != WIRE_OK && reply.error != WIRE_SESSION_EXPIRED) {
-            if (s->cells_count > 1) {
+            if (s->cells.count > 1) {
                 print_error(s->ctl, t->id_text, "not ended; the cell %s refuses the request",
-                            s->cells[cell].name);
+                            s->cells.all[cell].name);
             }
-            return admin_request_refused(&s->request, &reply);
+            return master_refused(&s->master, &reply);
         }
     }
     print_error(s->ctl, t->id_text,
                 "there is no such session; it may have ended; see: lockctl sessions");
     return EXIT_NO_NODE;
-}
-
-/* The cell's status doesn't show whether a session was ended, and repeating the request does no
- * harm. */
-static bool is_executed(const struct admin_request *a, const struct wire_request *request)
-{
-    (void)a;
-    (void)request;
-    return false;
 }
 
 static void print_expiry(const struct sessions_query *s, const struct wire_session *session)
@@ -125,9 +116,9 @@ static enum exit_code end(struct sessions_query *s, struct ending_session *t)
 {
     struct wire_request request = {.method = OP_SESSION_END, .subject = t->id};
     enum exit_code code = EXIT_DONE;
-    for (uint32_t cell = 0; cell < s->cells_count && !t->exists; cell++) {
+    for (uint32_t cell = 0; cell < s->cells.count && !t->exists; cell++) {
         const enum exit_code next =
-            s->cells[cell].failed ? EXIT_UNAVAILABLE : look(s, t, cell, note);
+            s->failed[cell] ? EXIT_UNAVAILABLE : look(s, t, cell, note);
         code = code == EXIT_DONE ? next : code;
     }
     if (!t->exists && code != EXIT_DONE) {
@@ -138,7 +129,7 @@ static enum exit_code end(struct sessions_query *s, struct ending_session *t)
     if (!t->exists) {
         return report_missing(s, t, &request);
     }
-    code = admin_request_run(&s->request, &request, is_executed);
+    code = master_change(&s->master, &request, /* is_executed= */ NULL);
     t->is_ended = code == EXIT_DONE;
     if (t->is_ended && look(s, t, t->cell, report) != EXIT_DONE) {
         print_error(s->ctl, t->id_text, "the session is ending, but its times are unknown");
@@ -159,15 +150,15 @@ static void warn_of_related(struct sessions_query *s, const struct wire_session 
         print_error(s->ctl, t->id_text,
                     "a session with the same label has locks in the cell %s; if it belongs to the "
                     "same program and doesn't end, run: lockctl sessions end %016" PRIx64,
-                    s->cells[s->at].name, session->session);
+                    s->cells.all[s->cells.at].name, session->session);
     }
 }
 
 static void warn_of_all_related(struct sessions_query *s, struct ending_session *t)
 {
     const struct wire_request filter = {.principal = text_of(t->principal)};
-    for (uint32_t cell = 0; cell < s->cells_count; cell++) {
-        if (cell != t->cell && !s->cells[cell].failed) {
+    for (uint32_t cell = 0; cell < s->cells.count; cell++) {
+        if (cell != t->cell && !s->failed[cell]) {
             (void)sessions_read(s, cell, filter, warn_of_related,
                                 t); /* It prints why it fails. */
         }
@@ -204,14 +195,14 @@ static enum exit_code await_delays(struct sessions_query *s, const struct ending
     while (clock_until_ms(t->closed_ms) > 0) {
         clock_sleep_ms(POLL_MS);
     }
-    enum exit_code code = sessions_go_to(s, t->cell) ? EXIT_DONE : EXIT_OTHER;
+    enum exit_code code = master_go_to(&s->master, &s->cells, t->cell) ? EXIT_DONE : EXIT_OTHER;
     for (size_t i = 0; code == EXIT_DONE && i < json_array_size(t->delayed); i++) {
         const struct wire_request request = {
             .method = OP_LOCK_LIST,
             .name = text_of(json_string_value(json_array_get(t->delayed, i))),
             .if_instance = WIRE_ANY};
         struct wire_reply reply;
-        while ((code = admin_request_ask(&s->request, &request, &reply)) == EXIT_DONE &&
+        while ((code = master_ask(&s->master, &request, &reply)) == EXIT_DONE &&
                shows_claim(&reply, t->id)) {
             clock_sleep_ms(POLL_MS);
         }

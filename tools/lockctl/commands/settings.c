@@ -2,7 +2,7 @@
  *
  * settings.c -- lockctl settings: shows and changes the settings of the whole cell.
  */
-#include "tools/lockctl/client/admin_request.h"
+#include "tools/lockctl/client/master.h"
 
 #include "tools/lockctl/cli/commands.h"
 
@@ -11,12 +11,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-static bool is_configured(const struct admin_request *a, const struct wire_request *request)
+static bool is_configured(const struct master *m, const struct wire_request *request)
 {
-    return a->cell_status.master->history_max == request->history_bytes;
+    return m->cell_status.master->history_max == request->history_bytes;
 }
 
-static enum exit_code change(const struct lockctl *ctl, struct admin_request *a,
+static enum exit_code change(const struct lockctl *ctl, struct master *m,
                              const char *setting)
 {
     static const char name[] = "history=";
@@ -29,19 +29,19 @@ static enum exit_code change(const struct lockctl *ctl, struct admin_request *a,
         request.history_bytes < WIRE_HISTORY_MIN || request.history_bytes > WIRE_HISTORY_MAX) {
         return usage_error(ctl, "SIZE must be from 1MiB to 1GiB, such as 64MiB");
     }
-    return admin_request_run(a, &request, is_configured);
+    return master_change(m, &request, is_configured);
 }
 
-static enum exit_code show(const struct lockctl *ctl, struct admin_request *a)
+static enum exit_code show(const struct lockctl *ctl, struct master *m)
 {
-    const struct wire_status *master = admin_request_find_master(a);
+    const struct wire_status *master = master_find(m);
     if (master == NULL) {
-        return admin_request_no_master(a);
+        return master_unreached(m);
     }
     if (health_is_withheld(master)) {
-        const char *why = a->cell_status.of_master.trouble;
-        return admin_request_refused(
-            a, &(struct wire_reply){.error = WIRE_DENIED, .message = text_of(why)});
+        const char *why = m->cell_status.of_master.trouble;
+        return master_refused(
+            m, &(struct wire_reply){.error = WIRE_DENIED, .message = text_of(why)});
     }
     if (master->history_max == 0) { /* Version 0.1.0 doesn't report it. */
         puts(ctl->output == OUTPUT_JSON ? "{\"history\":null}" : "history=unknown");
@@ -55,17 +55,17 @@ static enum exit_code show(const struct lockctl *ctl, struct admin_request *a)
 
 static enum exit_code cmd_settings(struct lockctl *ctl, int argc, char **argv)
 {
-    struct admin_request a;
+    struct master m;
     parse_no_options(ctl, argc, argv);
     if (argc - optind > 1) {
         return usage_error(ctl, "expected at most one setting");
     }
-    if (!admin_request_begin(&a, ctl)) {
+    if (!master_begin(&m, ctl)) {
         return EXIT_OTHER;
     }
-    const enum exit_code code = argc > optind ? change(ctl, &a, argv[optind]) : EXIT_DONE;
-    const enum exit_code shown = code == EXIT_DONE ? show(ctl, &a) : code;
-    admin_request_end(&a);
+    const enum exit_code code = argc > optind ? change(ctl, &m, argv[optind]) : EXIT_DONE;
+    const enum exit_code shown = code == EXIT_DONE ? show(ctl, &m) : code;
+    master_end(&m);
     return shown;
 }
 

@@ -3,8 +3,8 @@
  * status.c -- lockctl status: shows the state of a cell and of each replica.
  */
 #include "tools/lockctl/cli/commands.h"
-#include "tools/lockctl/client/admin_request.h"
 #include "tools/lockctl/client/cell_rows.h"
+#include "tools/lockctl/client/master.h"
 #include "tools/lockctl/commands/reservations.h"
 #include "tools/lockctl/os/clock.h"
 
@@ -193,10 +193,10 @@ static json_t *json_of(const struct view *view)
     return result;
 }
 
-static enum exit_code print_json(struct admin_request *a, const struct health *health)
+static enum exit_code print_json(struct master *m, const struct health *health)
 {
-    const struct cell_status *s = &a->cell_status;
-    const struct cell *cell = a->cell;
+    const struct cell_status *s = &m->cell_status;
+    const struct cell *cell = m->cell;
     json_t *replicas = json_array();
     for (size_t i = 0; i < s->count; i++) {
         const struct view *view = &s->views[i];
@@ -209,7 +209,7 @@ static enum exit_code print_json(struct admin_request *a, const struct health *h
             if (cell_status_is_in_contact(s->master, cell_status_member_at(s->master, endpoint))) {
                 json_object_set_new(row, "in_contact", json_true());
             }
-            if (cell_has_certificate_fault(cell, i) || (view->denied && a->ctl->cert != NULL)) {
+            if (cell_has_certificate_fault(cell, i) || (view->denied && m->ctl->cert != NULL)) {
                 json_object_set_new(row, "certificate_refused", json_true());
             }
             json_array_append_new(replicas, row);
@@ -224,7 +224,7 @@ static enum exit_code print_json(struct admin_request *a, const struct health *h
     if (health->is_unconfirmed) {
         json_object_set_new(root, "unknown", json_string(health->summary));
     }
-    json_t *reservations = reservations_json(a);
+    json_t *reservations = reservations_json(m);
     if (reservations != NULL) {
         json_object_set_new(root, "reservations", reservations);
     }
@@ -241,25 +241,25 @@ static bool is_serving(const struct cell_status *s)
     return s->master != NULL && s->master->serving;
 }
 
-static enum exit_code show(struct admin_request *a)
+static enum exit_code show(struct master *m)
 {
-    const struct lockctl *ctl = a->ctl;
-    const struct cell_status *s = &a->cell_status;
+    const struct lockctl *ctl = m->ctl;
+    const struct cell_status *s = &m->cell_status;
     enum exit_code code = EXIT_DONE;
     struct health health = {.count = 0};
-    cell_status_judge(s, a->cell, ctl, &health);
+    cell_status_judge(s, m->cell, ctl, &health);
     if (ctl->output == OUTPUT_JSON) {
-        code = print_json(a, &health);
+        code = print_json(m, &health);
     } else {
         if (ctl->output == OUTPUT_SIMPLE && s->master != NULL) {
             print_cell(s->master);
             print_backup(s);
             printf("\n");
         }
-        print_replicas(s, a->cell);
+        print_replicas(s, m->cell);
         if (ctl->output == OUTPUT_SIMPLE) {
             print_warnings(s);
-            reservations_print(a);
+            reservations_print(m);
         }
     }
     fflush(stdout);
@@ -276,15 +276,15 @@ static enum exit_code show(struct admin_request *a)
 }
 
 /* Requests the status repeatedly, until a master serves or `wait_ms` have passed. */
-static void wait_for_master(struct admin_request *a, uint64_t wait_ms)
+static void wait_for_master(struct master *m, uint64_t wait_ms)
 {
     const uint64_t deadline_ms = clock_now_ms() + wait_ms;
     for (;;) {
-        cell_status_take(a->cell, clock_now_ms() + a->ctl->timeout_ms, &a->cell_status);
-        if (is_serving(&a->cell_status) || clock_now_ms() >= deadline_ms) {
+        cell_status_take(m->cell, clock_now_ms() + m->ctl->timeout_ms, &m->cell_status);
+        if (is_serving(&m->cell_status) || clock_now_ms() >= deadline_ms) {
             return;
         }
-        cell_status_free(&a->cell_status);
+        cell_status_free(&m->cell_status);
         clock_sleep_ms(PAUSE_MS);
     }
 }
@@ -307,16 +307,16 @@ static enum exit_code cmd_status(struct lockctl *ctl, int argc, char **argv)
     if (optind != argc) {
         return usage_error(ctl, "expected no arguments");
     }
-    struct admin_request a;
-    if (!admin_request_begin(&a, ctl)) {
+    struct master m;
+    if (!master_begin(&m, ctl)) {
         return EXIT_OTHER;
     }
-    wait_for_master(&a, line.wait_ms);
-    if (a.cell_status.master != NULL) {
-        cell_status_confirm(a.cell, ctl->timeout_ms, &a.cell_status);
+    wait_for_master(&m, line.wait_ms);
+    if (m.cell_status.master != NULL) {
+        cell_status_confirm(m.cell, ctl->timeout_ms, &m.cell_status);
     }
-    const enum exit_code code = show(&a);
-    admin_request_end(&a);
+    const enum exit_code code = show(&m);
+    master_end(&m);
     return code;
 }
 

@@ -37,7 +37,7 @@ static_assert(CELL_ENDPOINTS_MAX <= 32, "each is a bit");
 
 struct backup {
     const struct lockctl *ctl;
-    struct admin_request *admin_request;
+    struct master *master;
     struct transfer transfer;
     size_t source;             /* The endpoint in use; CELL_ENDPOINTS_MAX: none. */
     uint32_t tried;            /* The endpoints tried since the last piece came, a bit each. */
@@ -93,7 +93,7 @@ static unsigned rank_of(const struct cell_status *s, size_t endpoint)
 /* The best endpoint that is not in `tried`; CELL_ENDPOINTS_MAX: there is none. */
 static size_t best_source(const struct backup *b)
 {
-    const struct cell_status *s = &b->admin_request->cell_status;
+    const struct cell_status *s = &b->master->cell_status;
     size_t best = CELL_ENDPOINTS_MAX;
     for (size_t i = 0; i < s->count; i++) {
         if (rank_of(s, i) > 0 && (b->tried >> i & 1) == 0 &&
@@ -124,20 +124,20 @@ static void take_own_status(struct cell *cell, uint64_t deadline_ms,
 /* The replica at a local socket sends the backup itself, and lockctl contacts no other: it may
  * have no certificate for them.  That needs a replica with a state, and one that reports its
  * age. */
-static const struct cell_status *take_status(struct admin_request *a, bool of_all)
+static const struct cell_status *take_status(struct master *m, bool of_all)
 {
-    struct cell_status *s = &a->cell_status;
-    const uint64_t deadline_ms = clock_now_ms() + a->ctl->timeout_ms;
+    struct cell_status *s = &m->cell_status;
+    const uint64_t deadline_ms = clock_now_ms() + m->ctl->timeout_ms;
     cell_status_free(s);
-    if (!of_all && cell_is_local(a->cell) && cell_endpoint_count(a->cell) == 1) {
-        take_own_status(a->cell, deadline_ms, s);
+    if (!of_all && cell_is_local(m->cell) && cell_endpoint_count(m->cell) == 1) {
+        take_own_status(m->cell, deadline_ms, s);
         const struct wire_status *own = s->views[0].status;
         if (own == NULL || (!own->stateless && own->level > LEVEL_WITHOUT_AGES)) {
             return s;
         }
         cell_status_free(s);
     }
-    cell_status_take(a->cell, deadline_ms, s);
+    cell_status_take(m->cell, deadline_ms, s);
     return s;
 }
 
@@ -176,7 +176,7 @@ static bool keeps_waiting(struct backup *b, const struct wire_status *source)
 {
     const uint64_t now_ms = clock_now_ms();
     if (now_ms >= b->confirm_deadline_ms && !b->asks_all && source->master != 0 &&
-        !source->serving && b->admin_request->cell_status.count == 1) {
+        !source->serving && b->master->cell_status.count == 1) {
         b->asks_all = true;
         b->confirm_deadline_ms = now_ms + min_of(ROUND_MS, b->ctl->timeout_ms / 8);
         return true;
@@ -197,7 +197,7 @@ static void cause_round(const struct backup *b, const struct cell_status *s)
     for (size_t i = 0; is_late && i < s->count; i++) {
         if (s->views[i].answered && s->views[i].status->serving) {
             struct wire_reply reply;
-            (void)cell_call(b->admin_request->cell, i, &request, now_ms + PAUSE_MS, &reply);
+            (void)cell_call(b->master->cell, i, &request, now_ms + PAUSE_MS, &reply);
         }
     }
 }
@@ -217,7 +217,7 @@ static const char *denial_advice(const struct lockctl *ctl, const struct wire_st
 static bool choose_source(struct backup *b)
 {
     const uint64_t asked_ms = clock_now_ms();
-    const struct cell_status *s = take_status(b->admin_request, b->asks_all);
+    const struct cell_status *s = take_status(b->master, b->asks_all);
     if (b->slot_min == 0) {
         b->slot_min = confirmed_slot(s, b->start_ms, asked_ms);
         b->lag_deadline_ms = clock_now_ms() + LAG_MS;
@@ -227,11 +227,11 @@ static bool choose_source(struct backup *b)
     if (best == CELL_ENDPOINTS_MAX) {
         for (size_t i = s->count; b->tried == 0 && i-- > 0;) {
             if (!s->views[i].answered &&
-                (i + 1 == s->count || cell_is_refused(b->admin_request->cell, i))) {
+                (i + 1 == s->count || cell_is_refused(b->master->cell, i))) {
                 snprintf(b->why, sizeof b->why, "%.100s: %.300s%.100s",
-                         cell_endpoint(b->admin_request->cell, i), s->views[i].trouble,
-                         cell_tls_advice(b->admin_request->cell, i));
-                b->refused = cell_is_refused(b->admin_request->cell, i);
+                         cell_endpoint(b->master->cell, i), s->views[i].trouble,
+                         cell_tls_advice(b->master->cell, i));
+                b->refused = cell_is_refused(b->master->cell, i);
             }
         }
         b->tried = 0; /* The next call tries them all again. */
@@ -269,7 +269,7 @@ static bool choose_source(struct backup *b)
     snprintf(facts->cell_id, sizeof facts->cell_id, "%.*s", width(status->cell_id),
              status->cell_id.data);
     print_verbose(b->ctl, /* name= */ NULL, "from replica %" PRIu64 " at %s", status->replica,
-                  cell_endpoint(b->admin_request->cell, best));
+                  cell_endpoint(b->master->cell, best));
     return true;
 }
 
@@ -329,11 +329,11 @@ static enum step request_piece(struct backup *b)
     struct wire_reply reply;
     /* Leaves time for other replicas. */
     const uint64_t piece_timeout_ms = b->ctl->timeout_ms / FAILURES_MAX + 1;
-    if (cell_call(b->admin_request->cell, b->source, &request,
+    if (cell_call(b->master->cell, b->source, &request,
                   clock_now_ms() + piece_timeout_ms, &reply) != CELL_ANSWERED) {
         snprintf(b->why, sizeof b->why, "%s: %s",
-                 cell_endpoint(b->admin_request->cell, b->source),
-                 cell_trouble(b->admin_request->cell, b->source));
+                 cell_endpoint(b->master->cell, b->source),
+                 cell_trouble(b->master->cell, b->source));
         return ++b->failures < FAILURES_MAX ? RETRY : GONE;
     }
     if (reply.error == WIRE_INVALID_PARAMS && states_level) {
@@ -353,7 +353,7 @@ static enum step fetch(struct backup *b)
             step = request_piece(b);
         } else if (b->denied && b->tried == 0) {
             return DENIED;
-        } else if (is_locked_out(b->admin_request->cell)) {
+        } else if (is_locked_out(b->master->cell)) {
             return GONE;
         }
         if (step == LAST_PIECE || step == FAILED) {
@@ -373,13 +373,13 @@ static enum step fetch(struct backup *b)
     return GONE;
 }
 
-enum exit_code backup_fetch(struct admin_request *a, struct backup_file *file,
+enum exit_code backup_fetch(struct master *m, struct backup_file *file,
                             bool only_current, struct backup_fetched *ret_fetched)
 {
     const uint64_t now_ms = clock_now_ms();
-    const uint64_t half_ms = a->ctl->timeout_ms / 2;
-    struct backup b = {.ctl = a->ctl,
-                       .admin_request = a,
+    const uint64_t half_ms = m->ctl->timeout_ms / 2;
+    struct backup b = {.ctl = m->ctl,
+                       .master = m,
                        .transfer.file = file,
                        .source = CELL_ENDPOINTS_MAX,
                        .start_ms = now_ms,
@@ -411,7 +411,7 @@ enum exit_code backup_fetch(struct admin_request *a, struct backup_file *file,
         print_error(b.ctl, /* name= */ NULL, "%s; %s%s",
                     b.refused ? "no backup was written" : "no replica sent a piece of the snapshot",
                     b.why[0] != 0 ? b.why : "none of them answers",
-                    is_locked_out(a->cell) ? "" : endpoint_advice(b.ctl, ""));
+                    is_locked_out(m->cell) ? "" : endpoint_advice(b.ctl, ""));
         return EXIT_UNAVAILABLE;
     }
     print_error(b.ctl, /* name= */ NULL, "%s", b.why);
@@ -423,7 +423,7 @@ enum exit_code backup_fetch(struct admin_request *a, struct backup_file *file,
 #define NOT_NOTED "the cell hasn't recorded this backup, so its metric shows an older one: %s"
 
 /* EXIT_OTHER: the replica is older than 0.4.0. */
-static enum exit_code report(struct admin_request *a, size_t endpoint, uint64_t age_ms,
+static enum exit_code report(struct master *m, size_t endpoint, uint64_t age_ms,
                              char ret_why[BACKUP_WHY_MAX])
 {
     struct wire_request request = {
@@ -432,14 +432,14 @@ static enum exit_code report(struct admin_request *a, size_t endpoint, uint64_t 
         .if_generation = WIRE_ANY,
         .if_instance = WIRE_ANY};
     struct wire_reply reply;
-    const uint64_t deadline_ms = clock_now_ms() + a->ctl->timeout_ms;
+    const uint64_t deadline_ms = clock_now_ms() + m->ctl->timeout_ms;
     /* The connection may have ended while lockctl verified the backup. */
     enum cell_outcome outcome = CELL_LOST;
     for (unsigned i = 0; i < 2 && outcome != CELL_ANSWERED; i++) {
-        outcome = cell_call(a->cell, endpoint, &request, deadline_ms, &reply);
+        outcome = cell_call(m->cell, endpoint, &request, deadline_ms, &reply);
     }
     if (outcome != CELL_ANSWERED) {
-        snprintf(ret_why, BACKUP_WHY_MAX, "%s", cell_trouble(a->cell, endpoint));
+        snprintf(ret_why, BACKUP_WHY_MAX, "%s", cell_trouble(m->cell, endpoint));
         return EXIT_UNAVAILABLE;
     }
     if (reply.error == WIRE_INVALID_PARAMS) {
@@ -452,35 +452,35 @@ static enum exit_code report(struct admin_request *a, size_t endpoint, uint64_t 
                                         : EXIT_UNAVAILABLE;
 }
 
-void backup_report(struct admin_request *a, size_t source, uint64_t age_ms)
+void backup_report(struct master *m, size_t source, uint64_t age_ms)
 {
     char why[BACKUP_WHY_MAX];
-    const enum exit_code code = report(a, source, age_ms, why);
+    const enum exit_code code = report(m, source, age_ms, why);
     if (code !=
         EXIT_DONE) { /* An old replica has no such metric, and cron would mail a message. */
-        (code == EXIT_OTHER ? print_verbose : print_error)(a->ctl, /* name= */ NULL, NOT_NOTED,
+        (code == EXIT_OTHER ? print_verbose : print_error)(m->ctl, /* name= */ NULL, NOT_NOTED,
                                                            why);
     }
 }
 
-enum exit_code backup_report_anywhere(struct admin_request *a, const char *cell_id,
+enum exit_code backup_report_anywhere(struct master *m, const char *cell_id,
                                       uint64_t age_ms)
 {
     char why[BACKUP_WHY_MAX];
-    const struct cell_status *s = take_status(a, /* of_all= */ false);
+    const struct cell_status *s = take_status(m, /* of_all= */ false);
     enum exit_code code = EXIT_UNAVAILABLE;
-    snprintf(why, sizeof why, "%s: %s", cell_endpoint(a->cell, 0), s->views[0].trouble);
+    snprintf(why, sizeof why, "%s: %s", cell_endpoint(m->cell, 0), s->views[0].trouble);
     for (size_t i = 0; i < s->count && code != EXIT_DONE; i++) {
         if (s->views[i].answered &&
             text_equals(s->views[i].status->cell_id, text_of(cell_id))) {
-            code = report(a, i, age_ms, why);
+            code = report(m, i, age_ms, why);
         } else if (s->views[i].answered && code == EXIT_UNAVAILABLE) {
             snprintf(why, sizeof why, "it is a backup of a cell with a different id");
             code = EXIT_CONFLICT;
         }
     }
     if (code != EXIT_DONE) {
-        print_error(a->ctl, /* name= */ NULL, NOT_NOTED, why);
+        print_error(m->ctl, /* name= */ NULL, NOT_NOTED, why);
     }
     return code;
 }

@@ -6,7 +6,7 @@
 #ifndef TOOLS_LOCKCTL_COMMANDS_BACKUP_BACKUP_H
 #define TOOLS_LOCKCTL_COMMANDS_BACKUP_BACKUP_H
 
-#include "tools/lockctl/client/admin_request.h"
+#include "tools/lockctl/client/master.h"
 #include "tools/lockctl/commands/backup/file_check.h"
 
 struct backup_fetched {
@@ -18,15 +18,15 @@ struct backup_fetched {
 /* Adds the rows of a snapshot to `file`.  If no master confirms that the snapshot has all
  * writes acknowledged before the call, this sets `facts.maybe_old`, or with `only_current`
  * fails. */
-enum exit_code backup_fetch(struct admin_request *a, struct backup_file *file,
+enum exit_code backup_fetch(struct master *m, struct backup_file *file,
                             bool only_current, struct backup_fetched *ret_fetched);
 
 /* Reports a good backup to the endpoint that has sent it.  A failure doesn't fail the backup.
  */
-void backup_report(struct admin_request *a, size_t source, uint64_t age_ms);
+void backup_report(struct master *m, size_t source, uint64_t age_ms);
 
 /* Reports a good backup of the cell with this id to any of its replicas. */
-enum exit_code backup_report_anywhere(struct admin_request *a, const char *cell_id,
+enum exit_code backup_report_anywhere(struct master *m, const char *cell_id,
                                       uint64_t age_ms);
 
 /* Verifies a file, and prints only a failure. */

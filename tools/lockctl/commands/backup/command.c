@@ -224,7 +224,7 @@ static enum exit_code verify_all(const struct lockctl *ctl, bool of_group, int c
 static enum exit_code record(const struct lockctl *ctl, const char *file)
 {
     struct backup_summary summary;
-    struct admin_request a;
+    struct master m;
     enum exit_code code = verify(ctl, file, &summary);
     if (code != EXIT_DONE) {
         return code;
@@ -232,13 +232,13 @@ static enum exit_code record(const struct lockctl *ctl, const char *file)
     if (summary.head.maybe_old) {
         return EXIT_MAYBE_OLD;
     }
-    if (!admin_request_begin(&a, ctl)) {
+    if (!master_begin(&m, ctl)) {
         return EXIT_OTHER;
     }
     const uint64_t now_ms = wall_ms(), made_ms = summary.head.made_ms;
-    code = backup_report_anywhere(&a, summary.head.cell_id,
+    code = backup_report_anywhere(&m, summary.head.cell_id,
                                   now_ms > made_ms ? now_ms - made_ms : 0);
-    admin_request_end(&a);
+    master_end(&m);
     return code;
 }
 
@@ -363,37 +363,37 @@ static bool finish(const struct lockctl *ctl, const char *path, struct backup_fi
 
 /* Fetches the snapshot into `file`, finishes the file, and prints the result.  With --keep,
  * `path` is `folder->file`. */
-static enum exit_code fill(struct admin_request *a, const struct backup_line *o, const char *path,
+static enum exit_code fill(struct master *m, const struct backup_line *o, const char *path,
                            struct backup_file *file, struct backup_folder *folder)
 {
     const uint64_t start_ms = clock_now_ms();
     struct backup_fetched fetched;
     struct backup_result result;
     const enum exit_code code =
-        backup_fetch(a, file, /* only_current= */ o->keep > 0, &fetched);
+        backup_fetch(m, file, /* only_current= */ o->keep > 0, &fetched);
     if (code != EXIT_DONE) {
         return code;
     }
     if (o->keep > 0 &&
         !(backup_folder_name(folder, &fetched.facts) && backup_rename(file, path))) {
-        return fail_folder(a->ctl, "the backup can't be named");
+        return fail_folder(m->ctl, "the backup can't be named");
     }
-    if (!finish(a->ctl, path, file, &fetched.facts, &result)) {
+    if (!finish(m->ctl, path, file, &fetched.facts, &result)) {
         return EXIT_OTHER;
     }
-    print_result(a->ctl, path, &fetched, &result);
+    print_result(m->ctl, path, &fetched, &result);
     if (fetched.facts.maybe_old) {
         print_error(
-            a->ctl, /* name= */ NULL,
+            m->ctl, /* name= */ NULL,
             "no master served meanwhile, or the replica is cut off from it, so the newest writes "
             "may be missing; try again when `lockctl health` shows a master");
         return EXIT_MAYBE_OLD;
     }
     if (result.durable) {
-        backup_report(a, fetched.source, clock_now_ms() - start_ms);
+        backup_report(m, fetched.source, clock_now_ms() - start_ms);
     }
     if (o->keep > 0 && !backup_folder_trim(folder, &fetched.facts, o->keep)) {
-        return fail_folder(a->ctl, "the backup is written, but older ones can't be deleted");
+        return fail_folder(m->ctl, "the backup is written, but older ones can't be deleted");
     }
     return EXIT_DONE;
 }
@@ -402,16 +402,16 @@ static enum exit_code make(const struct lockctl *ctl, const struct backup_line *
                            const char *path, struct backup_folder *folder)
 {
     char why[BACKUP_WHY_MAX];
-    struct admin_request a;
+    struct master m;
     enum exit_code code = EXIT_OTHER;
     struct backup_file *file = backup_begin(path, why);
     if (file == NULL) {
         print_error(ctl, /* name= */ NULL, "%s", why);
-    } else if (admin_request_begin(&a, ctl)) {
+    } else if (master_begin(&m, ctl)) {
         /* A store on the same disk accepts writes again a quarter above its reserve. */
         backup_leave_free(file, o->keep > 0 ? 2 * o->disk_reserve_mib << 20 : 0);
-        code = fill(&a, o, path, file, folder);
-        admin_request_end(&a);
+        code = fill(&m, o, path, file, folder);
+        master_end(&m);
     }
     backup_end(file);
     return code;

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * remote.c -- sends requests to the master of one particular cell, and retries them across
- * fail-overs.  remote.h describes the functions.
+ * remote.c -- see remote.h.
  */
 #include "tools/lockctl/commands/group/remote.h"
 
@@ -15,10 +14,7 @@
 
 enum {
     PAUSE_MS = 20,
-    /* After a request has timed out, the next request gets a timeout of at least this long.  That
-     * minimum roughly doubles each time another request times out, up to ANSWER_MS_MAX. */
-    ANSWER_MS = 1500,
-    ANSWER_MS_MAX = 48000,
+    ANSWER_MS_MAX = 48000, /* See struct master. */
     /* How long to retry while a cell's level (its cluster version) is too low for groups.  A new or
      * restored cell starts at a low level, and raises it right away. */
     LEVEL_MS = 3000,
@@ -26,15 +22,12 @@ enum {
 
 struct remote {
     struct remote *next;
-    struct remotes *all;
+    struct master master;
     char *endpoints;
     uint64_t id; /* The cell's id; 0 until remote_describe() has read it. */
-    struct cell *cell;
     bool withholds_credential;
     bool reached; /* The cell's master answered the previous request. */
     bool is_obstructed; /* See remote_is_obstructed(). */
-    /* The minimum timeout for the next request, raised after timeouts; 0 if there were none. */
-    uint64_t answer_ms;
     char trouble[CELL_WHY_MAX];
 };
 
@@ -46,7 +39,7 @@ void remotes_begin(struct remotes *all, const struct lockctl *ctl)
 
 static void remote_free(struct remote *r)
 {
-    cell_free(r->cell);
+    master_end(&r->master);
     free(r->endpoints);
     free(r);
 }
@@ -62,13 +55,8 @@ void remotes_end(struct remotes *all)
 
 bool remote_use_credential(struct remote *r, bool uses)
 {
-    struct cell *cell = cell_new(r->all->ctl, r->endpoints, uses);
-    if (cell != NULL) {
-        cell_free(r->cell);
-        r->cell = cell;
-        r->withholds_credential = !uses;
-    }
-    return cell != NULL;
+    r->withholds_credential = !uses;
+    return master_connect(&r->master, r->endpoints, uses);
 }
 
 bool remote_withholds_credential(const struct remote *r)
@@ -78,7 +66,7 @@ bool remote_withholds_credential(const struct remote *r)
 
 uint64_t remote_credential_id(const struct remote *r)
 {
-    const char *path = r->all->ctl->credential;
+    const char *path = r->master.ctl->credential;
     char text[CREDENTIAL_TEXT + 1], error[CREDENTIAL_ERROR_MAX];
     struct credential_digest digest;
     return path != NULL && credential_read(path, text, error) &&
@@ -100,7 +88,7 @@ struct remote *remote_find(struct remotes *all, uint64_t id, struct bytes endpoi
     if (r == NULL) {
         return found;
     }
-    r->all = all;
+    r->master = (struct master){.ctl = all->ctl, .answer_ms_max = ANSWER_MS_MAX};
     r->endpoints =
         strndup(endpoints.size == 0 ? "" : (const char *)endpoints.data, endpoints.size);
     if (r->endpoints == NULL || !remote_use_credential(r, /* uses= */ true)) {
@@ -108,7 +96,7 @@ struct remote *remote_find(struct remotes *all, uint64_t id, struct bytes endpoi
         return NULL;
     }
     if (id != 0) {
-        cell_set_from_map(r->cell);
+        cell_set_from_map(r->master.cell);
     }
     *end = r;
     return r;
@@ -126,7 +114,7 @@ const char *remote_trouble(const struct remote *r)
 
 bool remote_is_refused(const struct remote *r)
 {
-    return cell_is_refused(r->cell, CELL_MASTER);
+    return cell_is_refused(r->master.cell, CELL_MASTER);
 }
 
 bool remote_is_obstructed(const struct remote *r)
@@ -136,7 +124,7 @@ bool remote_is_obstructed(const struct remote *r)
 
 void remote_report_obstruction(const struct remote *r, struct bytes name)
 {
-    print_error(r->all->ctl, /* name= */ NULL,
+    print_error(r->master.ctl, /* name= */ NULL,
                 "can't use the cell%s%.*s: %s; once that is fixed, repeat the command",
                 name.size > 0 ? " " : "", (int)name.size,
                 name.size > 0 ? (const char *)name.data : "", r->trouble);
@@ -146,7 +134,8 @@ void remote_report_obstruction(const struct remote *r, struct bytes name)
 
 static bool is_obstructed(const struct remote *r, size_t endpoint)
 {
-    return cell_is_refused(r->cell, endpoint) || cell_was_turned_away(r->cell, endpoint);
+    return cell_is_refused(r->master.cell, endpoint) ||
+           cell_was_turned_away(r->master.cell, endpoint);
 }
 
 static bool is_below_groups(const struct wire_request *request, const struct wire_reply *reply)
@@ -156,56 +145,33 @@ static bool is_below_groups(const struct wire_request *request, const struct wir
             reply->status->level < PAXOS_LEVEL_GROUPS);
 }
 
-/* Sends the request to the cell's master once.  Returns false, with the reason in `r->trouble`, if
- * no answer came or the answer is a temporary error that is worth retrying. */
-static bool call_master(struct remote *r, const struct wire_request *request,
-                        uint64_t deadline_ms, struct wire_reply *ret_reply)
+static bool is_retried(const struct wire_reply *reply)
 {
-    const uint64_t least_ms = clock_now_ms() + r->answer_ms;
-    deadline_ms = deadline_ms > least_ms ? deadline_ms : least_ms;
-    const enum cell_outcome outcome =
-        cell_call(r->cell, CELL_MASTER, request, deadline_ms, ret_reply);
-    r->reached = outcome == CELL_ANSWERED;
-    r->is_obstructed =
-        r->reached ? ret_reply->error == WIRE_OVERLOADED : is_obstructed(r, CELL_MASTER);
-    if (!r->reached) {
-        const bool slow = outcome == CELL_LOST && clock_now_ms() >= deadline_ms;
-        r->answer_ms = slow ? min_of(2 * r->answer_ms + ANSWER_MS, ANSWER_MS_MAX) : 0;
-        snprintf(r->trouble, sizeof r->trouble, "%s", cell_trouble(r->cell, CELL_MASTER));
-        return false;
-    }
-    const enum wire_error error = ret_reply->error;
-    const bool is_final = error != WIRE_UNKNOWN_OUTCOME && error != WIRE_PAUSED &&
-                         (error != WIRE_OVERLOADED || ret_reply->quota != NULL);
-    /* Earlier timeouts may have raised the minimum timeout.  Lower it by an eighth with each
-     * answer, so that it fades once the cell is fast again. */
-    r->answer_ms -= r->answer_ms / 8;
-    r->trouble[0] = 0;
-    if (!is_final) {
-        snprintf(r->trouble, sizeof r->trouble, "%s: %.*s", r->endpoints,
-                 width(ret_reply->message), ret_reply->message.data);
-    }
-    return is_final;
+    return reply->error == WIRE_UNKNOWN_OUTCOME || reply->error == WIRE_PAUSED ||
+           (reply->error == WIRE_OVERLOADED && reply->quota == NULL);
 }
 
-static bool follow_master(struct remote *r, const struct wire_request *request,
-                          uint64_t wait_ms, struct wire_reply *ret_reply)
+/* Returns false, with the reason in `r->trouble`, if no final answer came. */
+static bool call_master(struct remote *r, const struct wire_request *request, uint64_t wait_ms,
+                        struct wire_reply *ret_reply)
 {
-    const uint64_t deadline_ms = clock_now_ms() + wait_ms;
-    while (!call_master(r, request, deadline_ms, ret_reply)) {
-        if (remote_is_refused(r) || clock_until_ms(deadline_ms) <= UINT64_C(2) * PAUSE_MS) {
-            return false;
-        }
-        clock_sleep_ms(PAUSE_MS);
+    r->reached = master_call(&r->master, request, clock_now_ms() + wait_ms, is_retried, ret_reply);
+    r->is_obstructed =
+        r->reached ? ret_reply->error == WIRE_OVERLOADED : is_obstructed(r, CELL_MASTER);
+    if (r->reached && is_retried(ret_reply)) {
+        snprintf(r->trouble, sizeof r->trouble, "%s: %.*s", r->endpoints,
+                 width(ret_reply->message), ret_reply->message.data);
+        return false;
     }
-    return true;
+    snprintf(r->trouble, sizeof r->trouble, "%s", cell_trouble(r->master.cell, CELL_MASTER));
+    return r->reached;
 }
 
 static bool call_at_level(struct remote *r, const struct wire_request *request,
                           uint64_t wait_ms, struct wire_reply *ret_reply)
 {
-    const uint64_t raised_ms = clock_now_ms() + min_of(LEVEL_MS, r->all->ctl->timeout_ms);
-    while (follow_master(r, request, wait_ms, ret_reply)) {
+    const uint64_t raised_ms = clock_now_ms() + min_of(LEVEL_MS, r->master.ctl->timeout_ms);
+    while (call_master(r, request, wait_ms, ret_reply)) {
         if (!is_below_groups(request, ret_reply) || clock_now_ms() >= raised_ms) {
             return true;
         }
@@ -220,11 +186,11 @@ static bool any_replica_responds(struct remote *r, uint64_t wait_ms)
     struct cell_status s;
     bool any = false;
     r->is_obstructed = false;
-    cell_status_take(r->cell, clock_now_ms() + wait_ms, &s);
+    cell_status_take(r->master.cell, clock_now_ms() + wait_ms, &s);
     for (size_t i = 0; i < s.count; i++) {
         any = any || s.views[i].answered || is_obstructed(r, i);
     }
-    snprintf(r->trouble, sizeof r->trouble, "%.200s: %.200s", cell_endpoint(r->cell, 0),
+    snprintf(r->trouble, sizeof r->trouble, "%.200s: %.200s", cell_endpoint(r->master.cell, 0),
              s.views[0].trouble);
     cell_status_free(&s);
     return any;
@@ -240,19 +206,19 @@ bool remote_call(struct remote *r, struct wire_request *request, uint64_t wait_m
 enum exit_code remote_ask(struct remote *r, struct wire_request *request,
                           struct wire_reply *ret_reply)
 {
-    if (call_at_level(r, request, r->all->ctl->timeout_ms, ret_reply)) {
+    if (call_at_level(r, request, r->master.ctl->timeout_ms, ret_reply)) {
         return EXIT_DONE;
     }
     if (r->reached && r->is_obstructed) {
         remote_report_obstruction(r, /* name= */ bytes_of(NULL, 0));
         return EXIT_UNAVAILABLE;
     }
-    return report_no_master(r->all->ctl, /* name= */ NULL, r->trouble, remote_is_refused(r));
+    return report_no_master(r->master.ctl, /* name= */ NULL, r->trouble, remote_is_refused(r));
 }
 
 static enum exit_code refuse_old(const struct remote *r)
 {
-    print_error(r->all->ctl, /* name= */ NULL,
+    print_error(r->master.ctl, /* name= */ NULL,
                 "the cell at %s has replicas that are too old for groups; upgrade them first",
                 r->endpoints);
     return EXIT_CONFLICT;
@@ -262,11 +228,11 @@ static enum exit_code refuse_old(const struct remote *r)
  * the cell for the client's principal. */
 static void report_denial(const struct remote *r, const char *why)
 {
-    const struct lockctl *ctl = r->all->ctl;
+    const struct lockctl *ctl = r->master.ctl;
     struct wire_request request = remote_request(OP_CLIENT_IDENTIFY);
     struct wire_reply reply;
     const enum cell_outcome outcome =
-        cell_call(r->cell, CELL_MASTER, &request, clock_now_ms() + ctl->timeout_ms, &reply);
+        cell_call(r->master.cell, CELL_MASTER, &request, clock_now_ms() + ctl->timeout_ms, &reply);
     if (outcome != CELL_ANSWERED || reply.error != WIRE_OK || reply.principal.size == 0) {
         print_error(ctl, /* name= */ NULL, "the cell at %s refuses: %s%s", r->endpoints, why,
                     identity_advice(ctl));
@@ -291,7 +257,7 @@ enum exit_code remote_refused(const struct remote *r, const struct wire_reply *r
         report_denial(r, why);
         return EXIT_DENIED;
     }
-    print_error(r->all->ctl, /* name= */ NULL, "the cell at %s refuses: %s", r->endpoints, why);
+    print_error(r->master.ctl, /* name= */ NULL, "the cell at %s refuses: %s", r->endpoints, why);
     return reply->error == WIRE_OVERLOADED ? EXIT_AGAIN : EXIT_OTHER;
 }
 
@@ -330,9 +296,10 @@ enum exit_code remote_describe(struct remote *r, struct remote_facts *ret_facts)
 
 bool remote_responds(const struct remotes *all, const char *endpoints)
 {
-    struct remote r = {.cell = cell_new(all->ctl, endpoints, /* with_credential= */ false)};
-    const bool responds = r.cell != NULL && any_replica_responds(&r, CELL_PATIENCE_MS);
-    cell_free(r.cell);
+    struct remote r = {.master.ctl = all->ctl};
+    const bool responds = master_connect(&r.master, endpoints, /* with_credential= */ false) &&
+                          any_replica_responds(&r, CELL_PATIENCE_MS);
+    master_end(&r.master);
     return responds;
 }
 
@@ -351,11 +318,11 @@ const char *remote_foreign_endpoint(struct remote *r)
 {
     struct cell_status s;
     const char *foreign = NULL;
-    cell_status_take(r->cell, clock_now_ms() + r->all->ctl->timeout_ms, &s);
+    cell_status_take(r->master.cell, clock_now_ms() + r->master.ctl->timeout_ms, &s);
     for (size_t i = 0; i < s.count && foreign == NULL; i++) {
         const uint64_t id = cell_id_of(&s.views[i]);
         if (id != 0 && id != r->id) {
-            foreign = cell_endpoint(r->cell, i);
+            foreign = cell_endpoint(r->master.cell, i);
         }
     }
     cell_status_free(&s);
@@ -366,7 +333,7 @@ bool remote_has_master(struct remote *r, uint64_t id, uint64_t wait_ms)
 {
     struct cell_status s;
     bool found = false;
-    cell_status_take(r->cell, clock_now_ms() + wait_ms, &s);
+    cell_status_take(r->master.cell, clock_now_ms() + wait_ms, &s);
     for (size_t i = 0; i < s.count && !found; i++) {
         found = cell_id_of(&s.views[i]) == id && wire_is_master(s.views[i].status);
     }

@@ -4,14 +4,14 @@
  *
  * The client library routes each request to the cell that stores the requested node.  `lockctl
  * group` can't use that, because it must address one particular cell, which may not even be in a
- * group yet.
+ * group yet.  A remote is a struct master with the rules of the group commands: which errors they
+ * retry, how they word a refusal, and which exit code it has.
  */
 #ifndef TOOLS_LOCKCTL_COMMANDS_GROUP_REMOTE_H
 #define TOOLS_LOCKCTL_COMMANDS_GROUP_REMOTE_H
 
-#include "lease/api/group_map.h"
 #include "libclient/shared/tls/credential.h"
-#include "tools/lockctl/client/cell_status.h"
+#include "tools/lockctl/client/master.h"
 
 /* The connection to one cell. */
 struct remote;

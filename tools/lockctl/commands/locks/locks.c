@@ -3,7 +3,7 @@
  * locks.c -- lockctl locks: shows holders, waiters and lock-delays.
  */
 #include "tools/lockctl/cli/commands.h"
-#include "tools/lockctl/client/admin_request.h"
+#include "tools/lockctl/client/master.h"
 #include "tools/lockctl/commands/locks/claims.h"
 #include "tools/lockctl/commands/locks/deadlock.h"
 
@@ -164,17 +164,17 @@ static void print_lock(void *context, const struct lockd_claims *lock)
 /* After a restore all locks are free, but none is granted for a while. */
 static void explain_closed(const struct lockctl *ctl)
 {
-    struct admin_request a;
-    if (!admin_request_begin(&a, ctl)) {
+    struct master m;
+    if (!master_begin(&m, ctl)) {
         return;
     }
-    const struct wire_status *master = admin_request_find_master(&a);
+    const struct wire_status *master = master_find(&m);
     if (master != NULL && master->closed_ms > 0) {
         print_error(ctl, /* name= */ NULL,
                     "no lock is granted for another %.0f s, because the cell was restored",
                     in_seconds(master->closed_ms));
     }
-    admin_request_end(&a);
+    master_end(&m);
 }
 
 struct locks_line {

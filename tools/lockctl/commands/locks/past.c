@@ -12,7 +12,7 @@
  */
 #include "tools/lockctl/commands/locks/past.h"
 
-#include "tools/lockctl/client/admin_request.h"
+#include "tools/lockctl/client/master.h"
 #include "tools/lockctl/commands/tree/batch.h"
 #include "tools/lockctl/os/clock.h"
 
@@ -28,13 +28,13 @@ enum {
 
 struct past_search {
     const struct lockctl *ctl;
-    struct admin_request request;
+    struct master master;
     struct past *past;
     uint64_t watch;                /* The number of the current watch. */
     uint64_t from;                 /* All events up to this revision have arrived. */
     uint64_t watch_from;           /* The revision at which the current watch began. */
     bool incomplete;               /* The current watch has omitted events after `from`. */
-    char cell[GROUP_NAME_MAX + 1]; /* The cell that sent the events, as in `request.followed`. */
+    char cell[GROUP_NAME_MAX + 1]; /* The cell that sent the events, as in `master.followed`. */
     bool ended;                    /* The cell has lost the current watch. */
     bool in_group;
     bool merges;     /* The master doesn't support "each". */
@@ -175,9 +175,9 @@ static void on_event(void *context, const struct wire_notification *notification
 static bool call(struct past_search *s, struct wire_request *request,
                  struct wire_reply *ret_reply)
 {
-    struct admin_request *a = &s->request;
+    struct master *m = &s->master;
     request->if_generation = request->if_instance = WIRE_ANY;
-    return cell_call(a->cell, CELL_MASTER, request, clock_now_ms() + s->ctl->timeout_ms,
+    return cell_call(m->cell, CELL_MASTER, request, clock_now_ms() + s->ctl->timeout_ms,
                      ret_reply) == CELL_ANSWERED &&
            !s->ended;
 }
@@ -231,14 +231,14 @@ static void find_time(struct past_search *s)
  * there. */
 static bool begin(struct past_search *s)
 {
-    const struct wire_status *master = admin_request_find_master(&s->request);
+    const struct wire_status *master = master_find(&s->master);
     if (master == NULL) {
         return false;
     }
-    cell_set_notified(s->request.cell, on_event, s);
+    cell_set_notified(s->master.cell, on_event, s);
     s->in_group = master->group.size > 0;
-    if (strcmp(s->cell, s->request.followed) != 0) {
-        memcpy(s->cell, s->request.followed, sizeof s->cell);
+    if (strcmp(s->cell, s->master.followed) != 0) {
+        memcpy(s->cell, s->master.followed, sizeof s->cell);
         begin_at(s, /* floor= */ 0);
     }
     if (master->history_floor > s->from) {
@@ -253,7 +253,7 @@ static enum exit_code search(struct past_search *s, const char *name, enum wire_
     const uint64_t deadline_ms = clock_now_ms() + s->ctl->timeout_ms;
     long pause_ms = 0;
     if (!begin(s)) {
-        return admin_request_no_master(&s->request);
+        return master_unreached(&s->master);
     }
     if (s->in_group && scope == WIRE_SCOPE_SUBTREE && below_cell(text_of(name)).size == 0) {
         return usage_error(s->ctl, "each cell of a group has a history of its own; name one "
@@ -264,7 +264,7 @@ static enum exit_code search(struct past_search *s, const char *name, enum wire_
         if (!run_watch(s, name, scope, /* reads= */ true, pause_ms, &reply)) {
             forget_last_revision(s);
             if (clock_now_ms() >= deadline_ms || !begin(s)) {
-                return admin_request_no_master(&s->request);
+                return master_unreached(&s->master);
             }
         } else if (reply.error == WIRE_INVALID_PARAMS && !s->merges) {
             s->merges = true;
@@ -281,7 +281,7 @@ static enum exit_code search(struct past_search *s, const char *name, enum wire_
             pause_ms = pause_ms == 0 ? PAUSE_MS_MIN : 3 * pause_ms;
             pause_ms = pause_ms > PAUSE_MS_MAX ? PAUSE_MS_MAX : pause_ms;
             if (!begin(s)) {
-                return admin_request_no_master(&s->request);
+                return master_unreached(&s->master);
             }
         }
     }
@@ -292,11 +292,11 @@ enum exit_code past_read(const struct lockctl *ctl, const char *name, bool tree,
 {
     struct past_search s = {.ctl = ctl, .past = ret_past};
     *ret_past = (struct past){.count = 0};
-    if (!admin_request_begin(&s.request, ctl)) {
+    if (!master_begin(&s.master, ctl)) {
         return EXIT_OTHER;
     }
-    s.request.name = name;
+    s.master.name = name;
     const enum exit_code code = search(&s, name, tree ? WIRE_SCOPE_SUBTREE : WIRE_SCOPE_NODE);
-    admin_request_end(&s.request);
+    master_end(&s.master);
     return code;
 }

@@ -6,8 +6,8 @@
  * after the other.
  */
 #include "tools/lockctl/cli/commands.h"
-#include "tools/lockctl/client/admin_request.h"
 #include "tools/lockctl/client/loop.h"
+#include "tools/lockctl/client/master.h"
 #include "tools/lockctl/commands/survey_json.h"
 #include "tools/lockctl/commands/top/feed.h"
 #include "tools/lockctl/commands/top/screen.h"
@@ -279,22 +279,22 @@ static const struct option_row top_options[] = {
 static enum exit_code cmd_top(struct lockctl *ctl, int argc, char **argv)
 {
     struct top_line line = {.interval_ms = INTERVAL_MS};
-    struct admin_request a;
+    struct master m;
     if (!parse_options(ctl, argc, argv, &line)) {
         return EXIT_USAGE;
     }
     if (optind != argc) {
         return usage_error(ctl, "expected no arguments");
     }
-    if (!admin_request_begin(&a, ctl)) {
+    if (!master_begin(&m, ctl)) {
         return EXIT_OTHER;
     }
     struct top t = {.ctl = ctl,
-                    .feed = {.ctl = ctl, .cell = a.cell, .interval_ms = line.interval_ms}};
+                    .feed = {.ctl = ctl, .cell = m.cell, .interval_ms = line.interval_ms}};
     t.feed.survey = survey_new(ctl, TOP_LIST_ASKED);
     if (t.feed.survey == NULL) {
         print_error(ctl, /* name= */ NULL, "out of memory");
-        admin_request_end(&a);
+        master_end(&m);
         return EXIT_OTHER;
     }
     frame_new(&t.frame);
@@ -302,7 +302,7 @@ static enum exit_code cmd_top(struct lockctl *ctl, int argc, char **argv)
     const enum exit_code code = live ? run_on_screen(&t) : run_plain(&t, line.once);
     frame_free(&t.frame);
     survey_free(t.feed.survey);
-    admin_request_end(&a);
+    master_end(&m);
     return code;
 }
 

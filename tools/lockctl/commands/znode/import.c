@@ -12,7 +12,7 @@
 #include <sys/random.h>
 
 struct import {
-    struct admin_request *a;
+    struct master *master;
     const struct import_options *options;
     uint64_t id;
     struct znode_status status; /* From the last answer. */
@@ -34,7 +34,7 @@ static struct writer new_order(struct import *m, enum znode_order kind)
 static enum exit_code call(struct import *m, enum operation method, const struct writer *w)
 {
     struct reader rest;
-    return znode_call(m->a, method, w, &m->status, &rest);
+    return znode_call(m->master, method, w, &m->status, &rest);
 }
 
 static enum exit_code read_status(struct import *m)
@@ -105,7 +105,7 @@ static enum exit_code end(struct import *m)
 
 static void print_result(const struct import *m)
 {
-    const struct lockctl *ctl = m->a->ctl;
+    const struct lockctl *ctl = m->master->ctl;
     const struct copy *c = &m->copy;
     if (ctl->output == OUTPUT_JSON) {
         printf("{\"imported\":%" PRIu64 ",\"skipped_ephemeral\":%" PRIu64
@@ -131,7 +131,7 @@ static enum exit_code check_not_empty(const struct import *m)
         m->status.znodes <= ZNODE_RESERVED) {
         return EXIT_DONE;
     }
-    print_error(m->a->ctl, /* name= */ NULL,
+    print_error(m->master->ctl, /* name= */ NULL,
                 "the source has no znode to import, so --replace would only delete the cell's "
                 "znodes; check HOSTS, or give --allow-empty");
     return EXIT_USAGE;
@@ -141,7 +141,7 @@ static enum exit_code check_not_empty(const struct import *m)
  * their own copy.  The last check takes a new one, because the first may expire meanwhile. */
 static enum exit_code copy_tree(struct import *m)
 {
-    const struct lockctl *ctl = m->a->ctl;
+    const struct lockctl *ctl = m->master->ctl;
     if (m->status.znodes > ZNODE_RESERVED && !m->status.is_importing && !m->options->replaces) {
         /* The cell would refuse, too, but only after the source is read. */
         print_error(ctl, /* name= */ NULL, "%s", znode_order_refusal(LEASE_NOT_EMPTY));
@@ -169,28 +169,29 @@ static enum exit_code copy_tree(struct import *m)
 static enum exit_code abort_import(struct import *m)
 {
     if (!m->status.is_importing) {
-        print_error(m->a->ctl, /* name= */ NULL, "no import is unfinished, so nothing is deleted");
+        print_error(m->master->ctl, /* name= */ NULL,
+                    "no import is unfinished, so nothing is deleted");
         return EXIT_CONFLICT;
     }
     const enum exit_code code = begin(m);
     return code == EXIT_DONE ? end(m) : code;
 }
 
-enum exit_code znode_import(struct admin_request *a, const struct import_options *options)
+enum exit_code znode_import(struct master *master, const struct import_options *options)
 {
     uint64_t id;
     if (getrandom(&id, sizeof id, /* flags= */ 0) != (ssize_t)sizeof id) {
-        print_error(a->ctl, /* name= */ NULL, "the system has no random numbers");
+        print_error(master->ctl, /* name= */ NULL, "the system has no random numbers");
         return EXIT_OTHER;
     }
     struct import *m = znode_resize(/* memory= */ NULL, sizeof *m);
-    *m = (struct import){.a = a, .options = options, .id = id | 1};
+    *m = (struct import){.master = master, .options = options, .id = id | 1};
     enum exit_code code = read_status(m);
     if (code == EXIT_DONE) {
         code = options->aborts ? abort_import(m) : copy_tree(m);
     }
     if (code != EXIT_DONE && m->status.is_importing) {
-        print_error(a->ctl, /* name= */ NULL, UNFINISHED_IMPORT);
+        print_error(master->ctl, /* name= */ NULL, UNFINISHED_IMPORT);
     }
     copy_free(&m->copy);
     free(m);

@@ -11,7 +11,7 @@
 #define TOOLS_LOCKCTL_COMMANDS_ZNODE_INTERNAL_H
 
 #include "lease/znode/operator.h"
-#include "tools/lockctl/client/admin_request.h"
+#include "tools/lockctl/client/master.h"
 
 #define UNFINISHED_IMPORT                                                                      \
     "an import is unfinished, so the cell refuses ZooKeeper's clients; if it has stopped, "    \
@@ -24,7 +24,7 @@ void *znode_resize(void *memory, size_t size);
 
 /* Sends an order or a query, and retries within --timeout.  Prints why if that fails.  `ret_rest`
  * is the answer after the status, and is valid until the next call. */
-enum exit_code znode_call(struct admin_request *a, enum operation method, const struct writer *w,
+enum exit_code znode_call(struct master *m, enum operation method, const struct writer *w,
                           struct znode_status *ret_status, struct reader *ret_rest);
 
 /* ---------------------------------------------------------------- import.c */
@@ -35,7 +35,7 @@ struct import_options {
     bool replaces, allows_empty, aborts;
 };
 
-enum exit_code znode_import(struct admin_request *a, const struct import_options *options);
+enum exit_code znode_import(struct master *m, const struct import_options *options);
 
 /* ---------------------------------------------------------------- source.c */
 

@@ -17,7 +17,7 @@ enum { PAUSE_MS = 100 };
 
 /* A verb's query, and the last answer. */
 struct browsing {
-    struct admin_request a;
+    struct master master;
     bool is_recursive;
     const char *path;
     struct znode_query query;
@@ -41,10 +41,10 @@ void *znode_resize(void *memory, size_t size)
     return memory;
 }
 
-enum exit_code znode_call(struct admin_request *a, enum operation method, const struct writer *w,
+enum exit_code znode_call(struct master *m, enum operation method, const struct writer *w,
                           struct znode_status *ret_status, struct reader *ret_rest)
 {
-    const uint64_t deadline_ms = clock_now_ms() + a->ctl->timeout_ms;
+    const uint64_t deadline_ms = clock_now_ms() + m->ctl->timeout_ms;
     const struct wire_request request = {.method = method,
                                          .if_generation = WIRE_ANY,
                                          .if_instance = WIRE_ANY,
@@ -52,7 +52,7 @@ enum exit_code znode_call(struct admin_request *a, enum operation method, const 
                                          .content = {(const char *)w->data, w->size}};
     struct wire_reply reply;
     enum exit_code code;
-    while ((code = admin_request_ask(a, &request, &reply)) == EXIT_DONE &&
+    while ((code = master_ask(m, &request, &reply)) == EXIT_DONE &&
            (reply.error == WIRE_OVERLOADED || reply.error == WIRE_UNKNOWN_OUTCOME) &&
            clock_until_ms(deadline_ms) > PAUSE_MS) {
         clock_sleep_ms(PAUSE_MS);
@@ -61,11 +61,11 @@ enum exit_code znode_call(struct admin_request *a, enum operation method, const 
         return code;
     }
     if (reply.error == WIRE_NOT_POSSIBLE) { /* Its message has the next step. */
-        print_error(a->ctl, /* name= */ NULL, "%.*s", width(reply.message), reply.message.data);
+        print_error(m->ctl, /* name= */ NULL, "%.*s", width(reply.message), reply.message.data);
         return EXIT_CONFLICT;
     }
     if (reply.error != WIRE_OK) {
-        return admin_request_refused(a, &reply);
+        return master_refused(m, &reply);
     }
     *ret_rest = reader_over(bytes_of(reply.content.data, reply.content.size));
     *ret_status = znode_status_read(ret_rest);
@@ -78,12 +78,12 @@ static enum exit_code read_page(struct browsing *b)
     struct writer w = writer_over(b->room, sizeof b->room);
     struct reader *r = &b->page;
     znode_query_write(&w, &b->query);
-    const enum exit_code code = znode_call(&b->a, OP_ZNODE_QUERY, &w, &b->status, r);
+    const enum exit_code code = znode_call(&b->master, OP_ZNODE_QUERY, &w, &b->status, r);
     if (code != EXIT_DONE) {
         return code;
     }
     if (read_left(r) == 0) {
-        print_error(b->a.ctl, b->path, "%s",
+        print_error(b->master.ctl, b->path, "%s",
                     b->status.znodes > 0
                         ? "there is no such znode; see: lockctl znode ls -R /"
                         : "this cell has no znodes, because it has had neither a ZooKeeper "
@@ -95,7 +95,7 @@ static enum exit_code read_page(struct browsing *b)
     b->stat = zk_read_stat(r);
     b->acl = reader_over(read_bytes(r));
     if (r->failed || b->kind > ZNODE_TTL || b->stat.size > ZK_PACKET_MAX) {
-        print_error(b->a.ctl, b->path, "the answer is malformed; use the cell's own lockctl");
+        print_error(b->master.ctl, b->path, "the answer is malformed; use the cell's own lockctl");
         return EXIT_OTHER;
     }
     return EXIT_DONE;
@@ -116,7 +116,7 @@ static enum exit_code browse(struct lockctl *ctl, int argc, char **argv, enum zn
         return usage_error(ctl, "expected one PATH of a znode, which begins with / and doesn't "
                                 "end with one, such as /app/config");
     }
-    if (!admin_request_begin(&b.a, ctl)) {
+    if (!master_begin(&b.master, ctl)) {
         return EXIT_OTHER;
     }
     enum exit_code code = read_page(&b);
@@ -124,7 +124,7 @@ static enum exit_code browse(struct lockctl *ctl, int argc, char **argv, enum zn
     if (b.status.is_importing) {
         print_error(ctl, /* name= */ NULL, UNFINISHED_IMPORT);
     }
-    admin_request_end(&b.a);
+    master_end(&b.master);
     return code;
 }
 
@@ -133,7 +133,7 @@ static enum exit_code browse(struct lockctl *ctl, int argc, char **argv, enum zn
 static void print_name(const struct browsing *b, struct bytes name)
 {
     const char *slash = b->query.path.size > 1 ? "/" : "";
-    if (b->a.ctl->output == OUTPUT_JSON) {
+    if (b->master.ctl->output == OUTPUT_JSON) {
         json_t *object = json_object();
         json_object_set_new(object, "path",
                             json_sprintf("%s%s%.*s", b->path, slash, (int)name.size, name.data));
@@ -158,8 +158,9 @@ static enum exit_code show_names(struct browsing *b)
         code = more ? read_page(b) : EXIT_DONE;
     }
     if (b->is_recursive ? b->status.zxid != first_zxid : b->stat.pzxid != first.pzxid) {
-        print_error(b->a.ctl, b->path, "znodes have changed between the pages of this list; each "
-                                       "one that existed throughout is listed once");
+        print_error(b->master.ctl, b->path,
+                    "znodes have changed between the pages of this list; each "
+                    "one that existed throughout is listed once");
     }
     return code;
 }
@@ -247,7 +248,7 @@ static void print_members(json_t *object)
 static enum exit_code show_stat(struct browsing *b)
 {
     json_t *object = json_of_stat(b);
-    json_t *list = b->a.ctl->output == OUTPUT_JSON ? json_array() : NULL;
+    json_t *list = b->master.ctl->output == OUTPUT_JSON ? json_array() : NULL;
     if (list == NULL) {
         print_members(object);
     }
@@ -268,7 +269,7 @@ static enum exit_code show_stat(struct browsing *b)
 /* Begins again if the data changes between two pages. */
 static enum exit_code read_data(struct browsing *b, struct writer *data, bool *ret_is_null)
 {
-    const uint64_t deadline_ms = clock_now_ms() + b->a.ctl->timeout_ms;
+    const uint64_t deadline_ms = clock_now_ms() + b->master.ctl->timeout_ms;
     enum exit_code code = EXIT_DONE;
     for (int64_t mzxid = b->stat.mzxid; code == EXIT_DONE; code = read_page(b)) {
         *ret_is_null = read_u8(&b->page) != 0;
@@ -281,8 +282,9 @@ static enum exit_code read_data(struct browsing *b, struct writer *data, bool *r
         } else if (clock_now_ms() < deadline_ms) {
             data->size = 0;
         } else {
-            print_error(b->a.ctl, b->path, "the data changes faster than it can be read; try "
-                                           "again, or raise --timeout");
+            print_error(b->master.ctl, b->path,
+                        "the data changes faster than it can be read; try "
+                        "again, or raise --timeout");
             return EXIT_AGAIN;
         }
         mzxid = b->stat.mzxid;
@@ -297,7 +299,7 @@ static enum exit_code show_data(struct browsing *b)
     struct writer data = writer_over(room, ZK_PACKET_MAX);
     bool is_null = false;
     const enum exit_code code = read_data(b, &data, &is_null);
-    if (code == EXIT_DONE && b->a.ctl->output == OUTPUT_JSON) {
+    if (code == EXIT_DONE && b->master.ctl->output == OUTPUT_JSON) {
         json_t *object = json_of_stat(b);
         if (is_null) {
             json_object_set_new(object, "data", json_null());
@@ -335,7 +337,7 @@ static enum exit_code stat_znode(struct lockctl *ctl, int argc, char **argv)
 static enum exit_code import_znodes(struct lockctl *ctl, int argc, char **argv)
 {
     struct import_options options = {.hosts = NULL};
-    struct admin_request a;
+    struct master m;
     if (!parse_options(ctl, argc, argv, &options)) {
         return EXIT_USAGE;
     }
@@ -350,11 +352,11 @@ static enum exit_code import_znodes(struct lockctl *ctl, int argc, char **argv)
         return usage_error(ctl, "--source-cert and --source-key need each other, and --source-ca");
     }
     options.hosts = argv[optind];
-    if (!admin_request_begin(&a, ctl)) {
+    if (!master_begin(&m, ctl)) {
         return EXIT_OTHER;
     }
-    const enum exit_code code = znode_import(&a, &options);
-    admin_request_end(&a);
+    const enum exit_code code = znode_import(&m, &options);
+    master_end(&m);
     return code;
 }
 
