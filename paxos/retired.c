@@ -7,7 +7,7 @@
  * records the highest ballot and slot that an identity has ever reported, and each message has
  * those that were on the sender's disk when its run began.  If these are lower, the store is an
  * old copy, and the peer answers with END.  (PML, 5.1, lets such a replica take part again once
- * it has seen a whole instance.  docs/internals/models.md shows what can go wrong then.)
+ * it has seen a whole instance.  docs/internals/simulator.md shows what can go wrong then.)
  *
  * Replicas also store these records, a few seconds late at most.  A stored record is never
  * wrong, however old it is.  It says that in the run `run_id` or before it, the identity had

@@ -2,7 +2,7 @@
  *
  * group_backup.h -- what cells and lockctl share about a backup of a whole group: the answer to the
  * query GROUP_HOLD, and the endpoints in the map of a cell that is restored from such a backup.
- * docs/internals/backups.md explains both.
+ * docs/internals/recovery.md explains both.
  */
 #ifndef LEASE_API_GROUP_BACKUP_H
 #define LEASE_API_GROUP_BACKUP_H

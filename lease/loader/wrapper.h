@@ -16,7 +16,7 @@
  * No cell reaches the highest epoch, so no client can make a state look like a wrapper.  No
  * build can make a cell of the wrapper itself, because a new cell needs a higher epoch.
  *
- * Releases depend on this format: never change it.  docs/internals/backups.md says when a replica
+ * Releases depend on this format: never change it.  docs/internals/storage.md says when a replica
  * sends a wrapper.
  *
  * Files keep their size in a wrapper.  All else grows by a third, and each node by about 150 bytes

@@ -159,7 +159,7 @@ static void forget_request(struct audit *a, struct request *r)
 
 /* -------------------------------------------------------------------- lines */
 
-/* Which of them are logged is a promise of docs/operating/audit.md. */
+/* Which of them are logged is a promise of docs/operating/secure.md. */
 static bool is_logged(const struct audit *a, enum operation method, enum wire_error error)
 {
     if (operation_is(method, OP_IS_UPKEEP) || method == OP_CELL_STATUS ||

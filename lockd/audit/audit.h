@@ -4,7 +4,7 @@
  *
  * It has a line for each command, for each change of the cell by an administrator, and for each
  * request that was refused.  If the configuration says so, it also has successful reads.  See
- * docs/operating/audit.md for its contents.
+ * docs/operating/secure.md for its contents.
  *
  *     loop:  audit_connected()
  *              audit_request() ... audit_reply()  -->  a line

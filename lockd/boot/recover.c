@@ -13,7 +13,7 @@
  *     sessions                          have all ended
  *     locks                             stay closed until the last old lease has run out
  *
- * docs/internals/backups.md has the reasons.
+ * docs/internals/recovery.md has the reasons.
  */
 #include "lockd/boot/internal.h"
 

@@ -3,7 +3,7 @@
  * backup.h -- reads a file that `lockctl backup` has written.
  *
  * `lockd restore` and `lockctl backup --verify` share this code, so they refuse the same files.
- * It uses nothing else of the store.  docs/internals/backups.md describes the format.
+ * It uses nothing else of the store.  docs/internals/storage.md describes the format.
  *
  * The rows of the table `backup`:
  *

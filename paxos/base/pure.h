@@ -4,7 +4,7 @@
  *
  * Every source file of the core includes it last.  The core does no I/O, and takes time and
  * randomness only from its caller, so that simulations are deterministic.
- * tools/dev/check_purity.py checks the symbols of the object files, too, because the
+ * tests/lint/check_purity.py checks the symbols of the object files, too, because the
  * preprocessor doesn't see everything.
  */
 #ifndef PAXOS_BASE_PURE_H

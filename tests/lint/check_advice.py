@@ -21,7 +21,7 @@ import tap
 COMMANDS = "tools/lockctl/commands"
 SOURCES = (
     "libclient/shared/health/*.c", f"{COMMANDS}/health.c", f"{COMMANDS}/setup/*.c",
-    f"{COMMANDS}/cert/*.c", f"{COMMANDS}/member.c", "tools/lockctl/client/admin_request.c",
+    f"{COMMANDS}/cert/*.c", f"{COMMANDS}/member.c", "tools/lockctl/client/master.c",
     "lockd/core/replica/members.c", "lockd/gateway/member.c", "lockd/loop/warnings.c",
     f"{COMMANDS}/group/*.c", "lockd/mover/*.c", "lockd/cells/*.c", "lockd/loop/cells.c",
     f"{COMMANDS}/backup/*.c", "lockd/boot/commands.c", "lockd/boot/recover.c",

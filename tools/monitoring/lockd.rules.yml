@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# lockd.rules.yml -- Prometheus alerts for cells of lockd; docs/operating/monitor.md explains them.
+# lockd.rules.yml -- Prometheus alerts for cells of lockd; see docs/operating/monitor.md.
 #
 # Each cell is a job of its own, whose name begins with "lockd".  Only by that name can a rule
 # find a cell of which no replica answers, because then `up` is the only metric left.
@@ -401,7 +401,7 @@ groups:
           summary: "The cell {{ $labels.job }} serves no name of its group"
           description: It was restored, and the group has not added it again.
           next_step: Run `lockctl group add` with its endpoints.
-          runbook: docs/operating/recovery.md#a-cell-is-lost
+          runbook: docs/operating/shard.md#when-a-cell-is-lost
 
       - alert: LockdGroupCellWaiting
         expr: max by (job) (lockd_group_waiting) == 1
@@ -414,7 +414,7 @@ groups:
           next_step: >-
             Start the other cells. If you can't, and nobody has begun to remove or replace this
             cell, run `lockctl group confirm` with its endpoints.
-          runbook: docs/operating/recovery.md#a-cell-waits-for-its-group
+          runbook: docs/operating/shard.md#a-cell-waits-for-its-group
 
       - alert: LockdGroupCellGivenUp
         expr: max by (job) (lockd_group_given_up) == 1
@@ -425,7 +425,7 @@ groups:
           summary: "The cell {{ $labels.job }} was removed as lost, but is running"
           description: It only redirects clients, and may have the only copy of files and znodes.
           next_step: Take a backup of it, and stop it.
-          runbook: docs/operating/recovery.md#a-lost-cell-comes-back
+          runbook: docs/operating/shard.md#when-a-lost-cell-comes-back
 
       # Only a master's map counts as outdated: a replica that is cut off keeps its old one.
       - alert: LockdGroupMapsDiffer

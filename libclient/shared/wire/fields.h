@@ -5,8 +5,8 @@
  * A row ties a JSON member to a member of a C struct, which is called the record.  The rows are
  * in the order in which they are printed.  The same table drives printing (fields_print.c),
  * parsing and the size of its memory (fields_parse.c), the copy between the daemon's threads
- * (lockd/clients/message_copy.c) and the OpenRPC description (tools/dev/openrpc.c).  Requests
- * have a stricter parser, which is in requests/ with their tables.
+ * (lockd/clients/message_copy.c) and the OpenRPC description (tools/dev/manual/openrpc.c).
+ * Requests have a stricter parser, which is in requests/ with their tables.
  *
  *     #define WIRE_RECORD struct wire_lock
  *     static const struct wire_table wire_lock_table = WIRE_TABLE(

@@ -12,7 +12,7 @@ another cell on this machine.  Only the difference is lockd's.
 It runs without and with limits for the noisy principal.  It fails if a polite client's put takes
 more than three times as long as with the noise at the other cell, if a KeepAlive of the noise waits
 more than 4 s, or if a dead holder's lock passes on more than 1 s late.
-docs/reference/performance-setups.md has the results.
+docs/reference/performance.md has the results.
 """
 
 import argparse

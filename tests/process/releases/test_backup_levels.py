@@ -58,7 +58,7 @@ def first_piece(replica, **params):
 
 def fetch(replica, piece, path):
     """Fetches the rest of a snapshot and writes a backup, as docs/reference/protocol/operators.md
-    and docs/internals/backups.md describe."""
+    and docs/internals/storage.md describe."""
     head = {name: piece[name] for name in ("slot", "position", "digest")}
     rows, total = [], 0
     while True:

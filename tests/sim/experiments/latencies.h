@@ -10,7 +10,7 @@
  *     slow parts   one stopped, slow, distant or lagging follower doesn't delay clients
  *     slow disk    a master with a slow disk hands over
  *
- * docs/reference/performance-setups.md explains the results.
+ * docs/reference/performance.md explains the results.
  */
 #ifndef TESTS_SIM_EXPERIMENTS_LATENCIES_H
 #define TESTS_SIM_EXPERIMENTS_LATENCIES_H

@@ -5,7 +5,7 @@
  * A `struct cell` stands for a set of machines here, which may get any name, backup and address.
  * The operator removes and readmits lost cells, restores the whole group, runs drills and confirms
  * waiting cells, in any order, with any earlier backup, and is often interrupted.  Lost cells start
- * again at any time.  The operator avoids only what docs/operating/recovery.md calls impossible.
+ * again at any time.  The operator avoids only what docs/operating/shard.md calls impossible.
  *
  *     disasters.c         the operator, and the faults
  *     disasters_checks.c  the checks

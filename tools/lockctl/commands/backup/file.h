@@ -7,7 +7,7 @@
  *     nodes   files and directories, for people
  *
  * The file has a temporary name until it is complete, verified and on disk.
- * docs/internals/backups.md describes the format.  A backup for standard output is completed in a
+ * docs/internals/storage.md describes the format.  A backup for standard output is completed in a
  * scratch file first.
  */
 #ifndef TOOLS_LOCKCTL_COMMANDS_BACKUP_FILE_H
