@@ -174,21 +174,21 @@ static enum lockd_rc check_length(const struct wire_request *txn)
     return failed ? LOCKD_E_NO_MEMORY : fits ? LOCKD_OK : LOCKD_E_TOO_LARGE;
 }
 
-static enum lockd_rc check_txn(const struct wire_request *txn)
+static enum lockd_rc check_txn(const struct wire_request *request)
 {
     enum lockd_rc rc = LOCKD_OK;
-    for (uint32_t i = 0; i < txn->txn.conditions_count && rc == LOCKD_OK; i++) {
-        const struct lease_condition *c = &txn->txn.conditions[i];
+    for (uint32_t i = 0; i < request->txn.conditions_count && rc == LOCKD_OK; i++) {
+        const struct lease_condition *c = &request->txn.conditions[i];
         if (!is_name(c->path) || !is_name(c->guard.path)) {
             rc = LOCKD_E_BAD_NAME;
         } else if (!content_fits(c->content.size)) {
             rc = LOCKD_E_TOO_LARGE;
         }
     }
-    for (uint32_t i = 0; i < operations_count(txn) && rc == LOCKD_OK; i++) {
-        rc = check_texts(operation_at(txn, i));
+    for (uint32_t i = 0; i < operations_count(request) && rc == LOCKD_OK; i++) {
+        rc = check_texts(operation_at(request, i));
     }
-    return rc == LOCKD_OK ? check_length(txn) : rc;
+    return rc == LOCKD_OK ? check_length(request) : rc;
 }
 
 enum lockd_rc request_check(const struct wire_request *r)

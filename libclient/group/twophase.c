@@ -123,15 +123,15 @@ static bool depend_on_session(const struct wire_request *operations, uint32_t co
     return false;
 }
 
-static bool needs_sessions(const struct wire_request *txn)
+static bool needs_sessions(const struct wire_request *request)
 {
-    for (uint32_t i = 0; i < txn->txn.conditions_count; i++) {
-        if (is_own_lock(&txn->txn.conditions[i].guard)) {
+    for (uint32_t i = 0; i < request->txn.conditions_count; i++) {
+        if (is_own_lock(&request->txn.conditions[i].guard)) {
             return true;
         }
     }
-    return depend_on_session(txn->txn.then, txn->txn.then_count) ||
-           depend_on_session(txn->txn.otherwise, txn->txn.otherwise_count);
+    return depend_on_session(request->txn.then, request->txn.then_count) ||
+           depend_on_session(request->txn.otherwise, request->txn.otherwise_count);
 }
 
 /* Adds the client's open sessions at other cells to a cross-cell transaction, if its participants

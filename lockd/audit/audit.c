@@ -244,10 +244,10 @@ static void add_operations(struct audit *a, uint8_t section, const struct wire_r
     }
 }
 
-static void add_elements(struct audit *a, const struct wire_request *txn)
+static void add_elements(struct audit *a, const struct wire_request *request)
 {
-    for (uint32_t i = 0; i < txn->txn.conditions_count; i++) {
-        const struct lease_condition *c = &txn->txn.conditions[i];
+    for (uint32_t i = 0; i < request->txn.conditions_count; i++) {
+        const struct lease_condition *c = &request->txn.conditions[i];
         audit_print_guard(&a->details, a->cell, &c->guard);
         add_element(a,
                     (struct element){.section = IF,
@@ -256,8 +256,8 @@ static void add_elements(struct audit *a, const struct wire_request *txn)
                                      .if_instance = LEASE_ANY},
                     c->path);
     }
-    add_operations(a, THEN, txn->txn.then, txn->txn.then_count);
-    add_operations(a, ELSE, txn->txn.otherwise, txn->txn.otherwise_count);
+    add_operations(a, THEN, request->txn.then, request->txn.then_count);
+    add_operations(a, ELSE, request->txn.otherwise, request->txn.otherwise_count);
 }
 
 /* Decides whether a condition or operation gets a line.  `reply` NULL: the client left before the

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""check_layers.py -- checks which headers each file includes.
+"""check_layers.py -- checks which headers each file includes, and calls within the core.
 
     check_layers.py [ROOT]
 
@@ -267,6 +267,23 @@ TABLE = (
 # folder.
 BESIDE = ("libclient/lockd*.h", "libclient/python/native/*", "docs/examples/*")
 
+# The folders of the core, from the bottom up; see docs/internals/service.md.  Those on one floor
+# may use each other.  "" stands for the files at the top.
+CORE = "lockd/core/"
+FLOORS = (("base",), ("access",), ("replica",), ("watch",), ("commands", "cache"), ("sessions",),
+          ("requests",), ("group", "twophase"), ("znode",), ("reports",), ("",))
+INTERFACE = CORE + "service.h"  # It has the types that all floors use.
+CALLED_UPWARD = ("service_memory_use",)  # A hook that the daemon calls too.
+
+# The plain paths reach these folders only through extensions.c.
+EXTENSIONS = (CORE + "group/*", CORE + "twophase/*", CORE + "znode/*")
+SEE_EXTENSIONS = (*EXTENSIONS, CORE + "extensions.c", CORE + "reports/*")
+
+COMMENT = re.compile(r"/\*.*?\*/", re.DOTALL)
+CALL = re.compile(r"\b(\w+)\(")
+DEFINITION = re.compile(r"^(?!static)[a-z][^(;\n]*\b(\w+)\([^;{]*\)\n\{", re.MULTILINE)
+STATIC = re.compile(r"^static [^(;\n]*\b(\w+)\(", re.MULTILINE)
+
 PURE = ("paxos/*.c", "lease/*.c", "lockd/core/*.c")
 IMPURE = ("paxos/base/hash.c", "*/describe.c")
 
@@ -317,8 +334,32 @@ def check_pure(found):
                 yield f"{path}: its last include must be \"paxos/base/pure.h\""
 
 
+def floor_of(path):
+    """The index in FLOORS of a source of the core."""
+    folder = path.removeprefix(CORE).rpartition("/")[0]
+    return next(number for number, floor in enumerate(FLOORS) if folder in floor)
+
+
+def check_rooms(root, found):
+    """The core's folders include and call only their own floor and lower ones."""
+    paths = [path for path in found if path.startswith(CORE)]
+    code = {path: COMMENT.sub("", (root / path).read_text(encoding="utf-8")) for path in paths}
+    homes = {name: path for path in paths for name in DEFINITION.findall(code[path])}
+    hooks = {*CALL.findall(code[CORE + "base/hooks.h"]), *CALLED_UPWARD}
+    for path in paths:
+        used = {header for _, header in found[path] if header.startswith(CORE)} - {INTERFACE}
+        if path.endswith(".c"):
+            called = set(CALL.findall(code[path])) - set(STATIC.findall(code[path])) - hooks
+            used |= {homes[name] for name in called if name in homes}
+        for other in sorted(used):
+            if floor_of(other) > floor_of(path):
+                yield f"{path}: may not use {other}, which is on a higher floor"
+            elif matches(other, EXTENSIONS) and not matches(path, SEE_EXTENSIONS):
+                yield f"{path}: may reach {other} only through extensions.c"
+
+
 def folder_of(path):
-    """Folders that share one struct count as one, such as those of the core, which core.h joins."""
+    """Folders that share one struct count as one.  check_rooms() checks those of the core."""
     if path.startswith("libclient/group/"):
         return "libclient/engine"
     whole = [folder for folder in ("lockd/core", "lockd/clients", "lease/api", "lease", "tests/sim")
@@ -359,6 +400,7 @@ def main():
             results.append((f"{name} includes only what it may ({len(paths)} files)", troubles))
     results.append(("every source stands in a row", strays))
     results.append(("no folders include each other in a circle", list(check_circles(found))))
+    results.append(("the folders of the core use only lower ones", list(check_rooms(root, found))))
     results.append(("sources of the pure core end with pure.h", list(check_pure(found))))
     tap.conclude(results)
 

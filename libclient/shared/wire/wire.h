@@ -76,8 +76,7 @@ void wire_memory_prefetch(const struct wire_memory *m);
 
 /* Iterates over the names of a transaction's nodes and locks, beginning with the first operation's
  * node.  `*at` begins as 0.  A name may occur several times.  False: there is no further name. */
-bool wire_txn_next_name(const struct wire_request *txn, uint32_t *at,
-                        struct bytes *ret_name);
+bool wire_txn_next_name(const struct wire_request *request, uint32_t *at, struct bytes *ret_name);
 
 /* Parses "NAME:MODE:TOKEN".  False: it is not a sequencer. */
 bool wire_parse_sequencer(struct bytes text, struct bytes *ret_name,

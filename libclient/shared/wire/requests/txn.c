@@ -183,18 +183,18 @@ static const struct wire_table wire_partner_table = {.noun = "a session in anoth
     PARAM_SESSION_KEY(REQUIRED, "The key that session.open returned in that cell."))};
 #undef WIRE_RECORD
 
-static bool check_partners(struct wire_parse *p, const struct wire_request *txn)
+static bool check_partners(struct wire_parse *p, const struct wire_request *request)
 {
-    for (uint32_t i = 0; i < txn->txn.partners_count; i++) {
+    for (uint32_t i = 0; i < request->txn.partners_count; i++) {
         for (uint32_t before = 0; before < i; before++) {
-            if (txn->txn.partners[before].cell == txn->txn.partners[i].cell) {
+            if (request->txn.partners[before].cell == request->txn.partners[i].cell) {
                 return wire_refuse(
                     p, "sessions[%u] has the cell of sessions[%u]; send one session for each cell",
                     i, before);
             }
         }
     }
-    return txn->txn.partners_count == 0 || txn->has_session ||
+    return request->txn.partners_count == 0 || request->has_session ||
            wire_refuse(p, "\"sessions\" requires the parameter \"session\"");
 }
 
@@ -224,11 +224,11 @@ static bool take_list(struct wire_parse *p, const struct wire_field *field,
                        reason.detail);
 }
 
-static bool check_home(struct wire_parse *p, const struct wire_request *txn)
+static bool check_home(struct wire_parse *p, const struct wire_request *request)
 {
     struct bytes name;
-    for (uint32_t at = 0; wire_txn_next_name(txn, &at, &name);) {
-        if (wire_text_is(txn->txn.coordinating_name, name.chars, name.size)) {
+    for (uint32_t at = 0; wire_txn_next_name(request, &at, &name);) {
+        if (wire_text_is(request->txn.coordinating_name, name.chars, name.size)) {
             return true;
         }
     }
@@ -237,21 +237,20 @@ static bool check_home(struct wire_parse *p, const struct wire_request *txn)
 
 static bool check_txn(struct wire_parse *p, const struct wire_value *params, void *record)
 {
-    const struct wire_request *txn = record;
+    const struct wire_request *request = record;
     (void)params;
-    if (txn->txn.then_count + txn->txn.otherwise_count == 0) {
+    if (request->txn.then_count + request->txn.otherwise_count == 0) {
         return wire_refuse(p, "a transaction needs an operation in \"then\" or \"else\"");
     }
-    return wire_check_command(p) && check_partners(p, txn) &&
-           (txn->txn.coordinating_name.data == NULL || check_home(p, txn));
+    return wire_check_command(p) && check_partners(p, request) &&
+           (request->txn.coordinating_name.data == NULL || check_home(p, request));
 }
 
 #define WIRE_RECORD struct wire_request
 WIRE_PARAMS(OP_NODE_TXN, "Reads and writes several nodes atomically.", check_txn,
     PARAMS_COMMAND(OPTIONAL),
     WIRE_LIST(wire_condition, txn.conditions, "if", OPTIONAL, "The conditions.",
-              .max = LEASE_TXN_MAX,
-              .take = take_list),
+              .max = LEASE_TXN_MAX, .take = take_list),
     WIRE_LIST(operation, txn.then, "then", LENIENT,
               "The operations to execute if all conditions hold.",
               .max = LEASE_TXN_MAX, .take = take_list, .print = print_operations),
@@ -264,24 +263,24 @@ WIRE_PARAMS(OP_NODE_TXN, "Reads and writes several nodes atomically.", check_txn
               .take = take_list));
 
 /* An operation has two positions in the iteration, for its node and for its guard's lock. */
-bool wire_txn_next_name(const struct wire_request *txn, uint32_t *at,
-                        struct bytes *ret_name)
+bool wire_txn_next_name(const struct wire_request *request, uint32_t *at, struct bytes *ret_name)
 {
-    const uint32_t of_operations = 2 * (txn->txn.then_count + txn->txn.otherwise_count);
+    const struct wire_txn *txn = &request->txn;
+    const uint32_t of_operations = 2 * (txn->then_count + txn->otherwise_count);
     while (*at < of_operations) {
         const uint32_t i = *at / 2;
         const struct wire_request *r =
-            i < txn->txn.then_count ? &txn->txn.then[i] : &txn->txn.otherwise[i - txn->txn.then_count];
+            i < txn->then_count ? &txn->then[i] : &txn->otherwise[i - txn->then_count];
         *ret_name = *at % 2 == 0 ? r->name : r->guard.path;
         ++*at;
         if (ret_name->data != NULL) {
             return true;
         }
     }
-    if (*at - of_operations >= txn->txn.conditions_count) {
+    if (*at - of_operations >= txn->conditions_count) {
         return false;
     }
-    const struct lease_condition *c = &txn->txn.conditions[*at - of_operations];
+    const struct lease_condition *c = &txn->conditions[*at - of_operations];
     *ret_name = c->test == LEASE_IF_HELD ? c->guard.path : c->path;
     ++*at;
     return true;
