@@ -16,7 +16,6 @@
 #include "lockd/core/twophase/twophase.h"
 #include "lockd/core/znode/orders.h"
 #include "lockd/core/znode/port.h"
-#include "lockd/core/znode/zookeeper.h"
 
 #include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * extensions.h -- the points at which groups, cross-cell transactions and znodes attach to the turn.
+ * extensions.h -- where groups, cross-cell transactions and znodes attach to the turn.
  *
  * base/hooks.h has the points within the lower folders.  In a plain cell, none of these functions
  * has an effect that a client could notice.

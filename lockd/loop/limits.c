@@ -3,8 +3,8 @@
  * limits.c -- refuses requests of principals that exceed their limits, and tells the
  * operator.
  *
- * lockd/core/access/limits.h decides.  Sizes are computed from the texts of a message, because it may
- * have been parsed, or will be printed, by another thread.
+ * lockd/core/access/limits.h decides.  Sizes are computed from the texts of a message, because it
+ * may have been parsed, or will be printed, by another thread.
  */
 #include "lockd/loop/internal.h"
 

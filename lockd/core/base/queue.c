@@ -4,8 +4,6 @@
  */
 #include "lockd/core/base/queue.h"
 
-#include "lockd/core/watch/watch.h"
-
 #include "paxos/base/pure.h"
 
 /* ------------------------------------------------------------- byte ring */

@@ -129,8 +129,8 @@ static uint64_t excessive_delay_ms(struct service *s, uint64_t client)
 }
 
 /* An acquire that must wait for its lock doesn't force an entry of its own.  The disks would
- * write that entry first and so delay the release for which the acquire waits.  Such a command keeps
- * its place in the queue until another command is proposed, an entry is applied, or
+ * write that entry first and so delay the release for which the acquire waits.  Such a command
+ * keeps its place in the queue until another command is proposed, an entry is applied, or
  * SERVICE_PROPOSE_DELAY_MS have passed.  Answering the new holder before the old one instead would
  * help only if both belonged to one process. */
 static bool must_wait_anyway(const struct service *s, const struct lease_command *command)

@@ -217,7 +217,7 @@ void watcher_end(struct service *s, struct watcher *c)
     event_add(s, &(struct service_event){
                      .client = c->client, .kind = SERVICE_EVENT_END, .master = s->master});
     watcher_forget(s, c);
-    service_slow(s, c->client, c->slow); /* The connection stays as slow as it was. */
+    watches_set_slow(s, c->client, c->slow); /* The connection stays as slow as it was. */
 }
 
 void watchers_free_gone(struct service *s)
