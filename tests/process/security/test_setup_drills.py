@@ -147,7 +147,13 @@ def _():
         ok(site.shell(reissue.replace("10.0.0.4", far.host)))
         for machine in (far, *machines):
             machine.install()
-        ok(site.admin(promote.replace("4", "5")))
+
+        def is_promoted():  # The master sees the new certificate when the replica has reconnected.
+            done = site.admin(promote.replace("4", "5"))
+            assert done.returncode == 0 or b"reconnects within seconds" in done.stderr, done
+            return done.returncode == 0
+
+        wait_for("the promotion", is_promoted, 30, 0.2)
         site.wait_healthy(4)
 
 
