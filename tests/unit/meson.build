@@ -51,7 +51,7 @@ foreach unit : [
   ['lockd/metrics', shell_lib, ['meter', 'text', 'trend']],
   ['libclient/shared/clock', clock_lib, ['pauses', 'steady']],
   ['libclient/shared/wire', wire_lib,
-   ['json', 'locks', 'plain', 'reads', 'reply', 'tables', 'text', 'trip', 'trip_reply', 'txn',
+   ['json', 'locks', 'plain', 'reads', 'reply', 'rows', 'tables', 'text', 'trip', 'txn',
     'watch', 'wire']],
   ['libclient/shared/deadlock', deadlock_lib, ['stuck']],
   ['libclient/shared/health', health_lib, ['group', 'health']],

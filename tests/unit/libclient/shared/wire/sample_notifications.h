@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * sample_notifications.h -- a notification of each kind, with every field.
+ * sample_notifications.h -- a notification of each kind, written without the tables.
  */
 #ifndef TESTS_UNIT_LIBCLIENT_SHARED_WIRE_SAMPLE_NOTIFICATIONS_H
 #define TESTS_UNIT_LIBCLIENT_SHARED_WIRE_SAMPLE_NOTIFICATIONS_H

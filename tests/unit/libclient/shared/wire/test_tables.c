@@ -11,21 +11,40 @@
 
 enum { NAMES_MAX = 128 };
 
-/* The member names of one JSON object. */
+/* The rows of one JSON object, and the C type of each row's record. */
 struct names {
-    const char *name[NAMES_MAX];
+    const struct wire_field *field[NAMES_MAX];
+    const char *record[NAMES_MAX];
     uint32_t count;
 };
 
-static void add_name(struct names *seen, const char *name)
+static bool is_same_member(struct wire_location a, struct wire_location b)
+{
+    return a.size != 0 && a.size == b.size && a.offset == b.offset;
+}
+
+/* Whether parsing one row would overwrite the other.  A condition has only one row with a test. */
+static bool collide(const struct wire_field *a, const struct wire_field *b)
+{
+    return a->presence != WIRE_UNPARSED && b->presence != WIRE_UNPARSED &&
+           (a->test == 0 || b->test == 0) &&
+           (is_same_member(a->member, b->member) || is_same_member(a->flag, b->flag));
+}
+
+static void add_row(struct names *seen, const struct wire_field *field, const char *record)
 {
     for (uint32_t i = 0; i < seen->count; i++) {
-        if (strcmp(seen->name[i], name) == 0) {
-            fail_msg("two rows are named %s", name);
+        const struct wire_field *other = seen->field[i];
+        if (strcmp(other->name, field->name) == 0) {
+            fail_msg("two rows are named %s", field->name);
+        }
+        if (collide(field, other) && strcmp(seen->record[i], record) == 0) {
+            fail_msg("the rows %s and %s share a member", other->name, field->name);
         }
     }
     assert_true(seen->count < NAMES_MAX);
-    seen->name[seen->count++] = name;
+    seen->field[seen->count] = field;
+    seen->record[seen->count++] = record;
 }
 
 /* Whether the row's member has the size of the row's type. */
@@ -79,7 +98,7 @@ static bool check_table(const struct wire_table *table, struct names *seen)
         }
         assert_true(strlen(field->doc) > 0);
         if (field->type != WIRE_FIELD_INLINE) {
-            add_name(seen, field->name);
+            add_row(seen, field, table->record_name);
         }
         if (field->table != NULL) {
             has_pointer |=
@@ -110,6 +129,33 @@ static void test_rows_match_their_structs(void **state)
     check_message(&wire_error_data_table);
 }
 
+/* `caller` is the client's authenticated identity, so no parameter may reach it.  A nested struct
+ * lies within its row's member, and the operations of a transaction have their methods' tables. */
+static void check_caller_is_untouched(const struct wire_table *table)
+{
+    const size_t start = offsetof(struct wire_request, caller);
+    const size_t end = start + sizeof(struct wire_caller);
+    for (uint32_t i = 0; i < table->count; i++) {
+        const struct wire_field *f = &table->fields[i];
+        const struct wire_location all[] = {f->member, f->with, f->flag, f->count, f->text};
+        for (size_t k = 0; k < sizeof all / sizeof all[0]; k++) {
+            if (all[k].size != 0 && all[k].offset < end && all[k].offset + all[k].size > start) {
+                fail_msg("the row %s touches the request's caller", f->name);
+            }
+        }
+        if (f->table != NULL && f->member.size == 0) { /* More rows of the same record. */
+            check_caller_is_untouched(f->table);
+        }
+    }
+}
+
+static void test_no_parameter_touches_the_caller(void **state)
+{
+    (void)state;
+#define CHECK_CALLER(method, ...) check_caller_is_untouched(wire_method_params(method));
+    OPERATION_MAP(CHECK_CALLER)
+}
+
 static void test_the_halves_of_an_event_make_its_notification(void **state)
 {
     (void)state;
@@ -136,6 +182,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_rows_match_their_structs),
+        cmocka_unit_test(test_no_parameter_touches_the_caller),
         cmocka_unit_test(test_the_halves_of_an_event_make_its_notification),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

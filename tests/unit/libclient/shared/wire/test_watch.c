@@ -156,119 +156,6 @@ static void test_largest_list(void **state)
 
 /* ------------------------------------------------------------ notifications */
 
-static void assert_event_equal(const struct wire_event *a, const struct wire_event *b)
-{
-    assert_int_equal(a->change, b->change);
-    assert_int_equal(a->revision, b->revision);
-    assert_int_equal(a->first_revision, b->first_revision);
-    assert_int_equal(a->count, b->count);
-    assert_true(same(a->name, b->name));
-    assert_int_equal(a->kind, b->kind);
-    assert_int_equal(a->instance, b->instance);
-    assert_int_equal(a->modified_ms, b->modified_ms);
-    assert_int_equal(a->generation, b->generation);
-    assert_int_equal(a->size, b->size);
-    assert_int_equal(a->ephemeral, b->ephemeral);
-    assert_true(a->session == b->session);
-    assert_int_equal(a->mode, b->mode);
-    assert_int_equal(a->token, b->token);
-    assert_int_equal(a->failed, b->failed);
-    assert_int_equal(a->delay_ms, b->delay_ms);
-    assert_int_equal(a->wants_content, b->wants_content);
-    assert_int_equal(a->has_content, b->has_content);
-    assert_true(same(a->content, b->content));
-    assert_int_equal(a->wants_old, b->wants_old);
-    assert_int_equal(a->has_old, b->has_old);
-    assert_true(same(a->old, b->old));
-    assert_int_equal(a->cursor.cell, b->cursor.cell);
-    assert_int_equal(a->cursor.revision, b->cursor.revision);
-    assert_int_equal(a->cursor.index, b->cursor.index);
-    assert_true(same(a->principal, b->principal));
-}
-
-static void test_notifications_round_trip(void **state)
-{
-    (void)state;
-    struct wire_memory memory = {.root = NULL};
-    struct wire_buffer b = {.data = NULL};
-    for (size_t i = 0; i < NOTIFICATIONS; i++) {
-        const struct wire_notification *sent = &notifications[i];
-        struct wire_notification got;
-        char detail[WIRE_DETAIL_MAX] = "";
-        b.size = 0;
-        wire_print_notification(&b, sent);
-        if (!wire_parse_notification(&memory, line_of(&b), &got, detail)) {
-            fail_msg("%.*s: %s", (int)b.size, b.data, detail);
-        }
-        assert_int_equal(got.notice, sent->notice);
-        assert_int_equal(got.watch, sent->watch);
-        assert_int_equal(got.revision, sent->revision);
-        assert_true(same(got.master, sent->master));
-        assert_int_equal(got.master_id, sent->master_id);
-        assert_event_equal(&got.event, &sent->event);
-        assert_true(got.session == sent->session);
-        assert_int_equal(got.number, sent->number);
-        assert_int_equal(got.names_count, sent->names_count);
-        for (uint32_t k = 0; k < sent->names_count; k++) {
-            assert_true(same(got.names[k], sent->names[k]));
-        }
-    }
-    wire_buffer_free(&b);
-    wire_memory_free(&memory);
-}
-
-static void test_notifications_truncated(void **state)
-{
-    (void)state;
-    struct wire_memory memory = {.root = NULL};
-    struct wire_buffer b = {.data = NULL};
-    for (size_t i = 0; i < NOTIFICATIONS; i++) {
-        b.size = 0;
-        wire_print_notification(&b, &notifications[i]);
-        const struct bytes line = line_of(&b);
-        for (size_t cut = 0; cut < line.size; cut++) {
-            struct wire_notification got;
-            char detail[WIRE_DETAIL_MAX] = "";
-            assert_false(
-                wire_parse_notification(&memory, bytes_of(line.chars, cut), &got, detail));
-            assert_true(detail[0] != 0);
-        }
-    }
-    wire_buffer_free(&b);
-    wire_memory_free(&memory);
-}
-
-static void test_notifications_mutated(void **state)
-{
-    (void)state;
-    enum { ROUNDS = 20000 };
-    struct wire_memory memory = {.root = NULL};
-    struct wire_buffer b = {.data = NULL};
-    struct wire_buffer again = {.data = NULL};
-    struct rng rng = {.state = 20061106};
-    unsigned accepted = 0;
-    for (unsigned i = 0; i < ROUNDS; i++) {
-        struct wire_notification got;
-        char detail[WIRE_DETAIL_MAX];
-        b.size = 0;
-        wire_print_notification(&b, &notifications[i % NOTIFICATIONS]);
-        wire_append(&b, "    ", 4); /* Room to grow. */
-        size_t size = b.size - 5;
-        mutate(&rng, b.data, &size);
-        if (wire_parse_notification(&memory, bytes_of(b.data, size), &got, detail) &&
-            got.notice != WIRE_NO_NOTICE) {
-            accepted++;
-            again.size = 0;
-            wire_print_notification(&again, &got);
-        }
-    }
-    /* The test is useful only if some are accepted and some refused. */
-    assert_true(accepted > ROUNDS / 100 && accepted < ROUNDS / 2);
-    wire_buffer_free(&again);
-    wire_buffer_free(&b);
-    wire_memory_free(&memory);
-}
-
 #define NOTICE(method, params)                                                                 \
     "{\"jsonrpc\":\"2.0\",\"method\":\"" method "\",\"params\":{" params "}}"
 #define EVENT(event) NOTICE("watch.event", "\"watch\":1,\"event\":{" event "}")
@@ -380,9 +267,6 @@ int main(void)
         cmocka_unit_test(test_what_is_refused),
         cmocka_unit_test(test_defaults),
         cmocka_unit_test(test_largest_list),
-        cmocka_unit_test(test_notifications_round_trip),
-        cmocka_unit_test(test_notifications_truncated),
-        cmocka_unit_test(test_notifications_mutated),
         cmocka_unit_test(test_notifications_of_others),
         cmocka_unit_test(test_how_they_look),
         cmocka_unit_test(test_words),
