@@ -177,7 +177,7 @@ static enum lockd_rc op_request(struct lockd_client *client, const struct lockd_
     struct wire_request r = client_request(types[o.type].method, o.name);
     r.has_content = o.type == LOCKD_PUT || o.content != NULL;
     r.content = (struct bytes){.chars = o.content == NULL && r.has_content ? "" : o.content,
-                                   .size = o.content_size};
+                               .size = o.content_size};
     if (o.kind == LOCKD_DIRECTORY) {
         r.kind = LEASE_DIRECTORY;
     } else if (o.type == LOCKD_CREATE) {

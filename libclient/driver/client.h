@@ -120,7 +120,7 @@ struct client_named_request {
 const char *client_full_name(const struct lockd_client *client, const char *name,
                              struct client_name *full);
 struct bytes client_full_text(const struct lockd_client *client, struct bytes name,
-                                  bool is_prefix, struct client_name *full);
+                              bool is_prefix, struct client_name *full);
 const struct wire_request *client_full_request(const struct lockd_client *client,
                                                const struct wire_request *request,
                                                struct client_named_request *full);

@@ -29,7 +29,7 @@ static struct bytes complete(struct bytes name, bool is_prefix, struct client_na
 }
 
 struct bytes client_full_text(const struct lockd_client *client, struct bytes name,
-                                  bool is_prefix, struct client_name *full)
+                              bool is_prefix, struct client_name *full)
 {
     return client->plain_names && name.data != NULL ? complete(name, is_prefix, full) : name;
 }

@@ -231,8 +231,8 @@ static void guard_leader_write(struct call *c)
     struct wire_request *r = &c->request;
     if (is_leader_write(c) && r->guard.path.data == NULL) {
         r->guard = (struct lease_guard){.path = r->name,
-                                       .mode = LEASE_EXCLUSIVE,
-                                       .token = r->token != 0 ? r->token : c->lock->token};
+                                        .mode = LEASE_EXCLUSIVE,
+                                        .token = r->token != 0 ? r->token : c->lock->token};
     }
 }
 

@@ -291,7 +291,7 @@ static void on_write_succeeded(struct call *c, uint64_t now_ms, const struct wir
  * requested a single write and knows of no transaction.  NAME may have any "/ls/<cell>/"
  * prefix. */
 static struct bytes without_operation_prefix(struct bytes message,
-                                                 struct bytes name)
+                                             struct bytes name)
 {
     static const char prefix[] = "then[0], ";
     const size_t size = sizeof prefix - 1;

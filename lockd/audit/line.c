@@ -15,7 +15,7 @@
 /* Each node has one name in the log, so that a search for it finds everything.  A name that is
  * longer than any valid one is cut off. */
 static struct bytes only_name(const char *cell, struct bytes name, bool any_cell,
-                                  char ret_name[AUDIT_NAME_MAX])
+                              char ret_name[AUDIT_NAME_MAX])
 {
     static const char names[] = "/ls/";
     const size_t head = sizeof names - 1;

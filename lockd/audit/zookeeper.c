@@ -58,7 +58,7 @@ static struct operation_head read_operation(struct reader *summary, struct bytes
     const uint8_t *stored = read_raw(summary, sizeof head);
     assert(stored != NULL);
     memcpy(&head, stored, sizeof head);
-    *ret_path = bytes_of((const char *)read_raw(summary, head.path_size), head.path_size);
+    *ret_path = bytes_of(read_raw(summary, head.path_size), head.path_size);
     return head;
 }
 

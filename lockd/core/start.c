@@ -39,11 +39,11 @@
 
 /* In the order in which service_new() creates them. */
 static void (*const inits[])(struct service *s) = {
-    access_init,     commands_init, read_queue_init, reads_init,     levels_init,
-    locks_init,      stretch_init,  due_init,        sessions_init,  waiting_init,
-    members_init,    snapshots_init, tables_init,    watchers_init,  caches_init,
-    ownership_init,  credentials_init, overview_init, backlog_init,  pace_init,
-    budgets_init,    orphan_init,   extensions_init,
+    access_init,  commands_init,  read_queue_init,  reads_init,    levels_init,
+    locks_init,   stretch_init,   due_init,         sessions_init, waiting_init,
+    members_init, snapshots_init, tables_init,      watchers_init, caches_init,
+    budgets_init, ownership_init, credentials_init, overview_init, backlog_init,
+    pace_init,    orphan_init,    extensions_init,
 };
 
 struct service *service_new(const struct service_config *config,

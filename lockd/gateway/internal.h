@@ -59,7 +59,7 @@ struct gateway {
 static inline struct bytes gateway_text(const char *text)
 {
     return (struct bytes){.chars = text == NULL ? "" : text,
-                              .size = text == NULL ? 0 : strlen(text)};
+                          .size = text == NULL ? 0 : strlen(text)};
 }
 
 /* `group` is that of a reply or an event. */
@@ -86,7 +86,7 @@ void gateway_put_delay(struct gateway *g, const struct service_reply *in,
 /* The full name of a node, "/ls/<cell>/" and its path, which every client of the cell can
  * use. */
 struct bytes gateway_name(const struct gateway *g, struct bytes path,
-                              char ret_name[GATEWAY_NAME_MAX]);
+                          char ret_name[GATEWAY_NAME_MAX]);
 
 /* ----------------------------------------------------------- txn.c */
 
@@ -99,7 +99,7 @@ struct wire_quota gateway_quota(struct gateway *g, const struct lease_quota *quo
 
 /* The name of a numbered node; empty: no node can have it. */
 struct bytes gateway_numbered(const struct gateway *g, struct bytes path, uint64_t instance,
-                                  char ret_name[GATEWAY_NAME_MAX]);
+                              char ret_name[GATEWAY_NAME_MAX]);
 
 /* Sets the message of a refusal by a limit. */
 void gateway_put_exceeded(struct gateway *g, const struct service_exceeded *in,

@@ -78,7 +78,7 @@ void gateway_put_session(struct gateway *g, const struct service_reply *in,
 /* -------------------------------------------------------------------- locks */
 
 struct bytes gateway_name(const struct gateway *g, struct bytes path,
-                              char ret_name[GATEWAY_NAME_MAX])
+                          char ret_name[GATEWAY_NAME_MAX])
 {
     assert(path.size <= LEASE_PATH_MAX);
     const int size = path.size == 0

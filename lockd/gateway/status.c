@@ -41,7 +41,7 @@ static const struct paxos_peer_status *find_peer(const struct paxos_status *stat
 }
 
 static struct bytes address_of(const struct gateway *g, paxos_id replica,
-                                   const char *principal)
+                               const char *principal)
 {
     return gateway_text(g->config.client_address(g->config.context, replica, principal));
 }

@@ -10,7 +10,7 @@
 /* ------------------------------------------------------------------ results */
 
 struct bytes gateway_numbered(const struct gateway *g, struct bytes path, uint64_t instance,
-                                  char ret_name[GATEWAY_NAME_MAX])
+                              char ret_name[GATEWAY_NAME_MAX])
 {
     if (path.size > LEASE_PATH_MAX - LEASE_SEQUENCE_DIGITS) {
         return gateway_text(""); /* Another command under the request number of this one. */

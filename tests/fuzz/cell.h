@@ -145,7 +145,7 @@ static void read_answer(struct cell *c, const struct service_reply *reply)
     struct wire_reply translated;
     gateway_reply(gateway, reply, "local", &translated);
     translated.id = (struct bytes){.chars = c->requests[reply->tag].id,
-                                       .size = c->requests[reply->tag].id_size};
+                                   .size = c->requests[reply->tag].id_size};
     wire_print_reply(&out, &translated);
     assert(out.size > 0 && memchr(out.data, '\n', out.size) == out.data + out.size - 1);
     const struct bytes line = {.chars = out.data, .size = out.size - 1};

@@ -90,11 +90,11 @@ static void look(void *context, const struct service_output *output)
 static struct wire_request request_of(enum operation op)
 {
     return (struct wire_request){.method = op,
-                                    .caller.client = 1,
-                                    .caller.principal = word("local"),
-                                    .secret = word("secret"),
-                                    .if_generation = LEASE_ANY,
-                                    .if_instance = LEASE_ANY};
+                                 .caller.client = 1,
+                                 .caller.principal = word("local"),
+                                 .secret = word("secret"),
+                                 .if_generation = LEASE_ANY,
+                                 .if_instance = LEASE_ANY};
 }
 
 static void submit(struct scene *s, struct wire_request request)

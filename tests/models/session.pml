@@ -17,7 +17,7 @@
  *
  *     send_keepalive, receive_answer   on_keepalive() in libclient/engine/session.c
  *     answer_keepalive                 keepalive_request(), keeper_keepalive_answered()
- *     expire, elect                    keeper_due(), sessions_propose(); keeper_begin()
+ *     expire, elect                    keeper_due(), due_propose(); keeper_begin()
  *     end_session, refuse_keepalive    machine_session_end(), answer_keepalive()
  */
 #ifndef LEASE /* In ticks, as is the lock-delay. */

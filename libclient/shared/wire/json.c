@@ -347,7 +347,7 @@ static bool is_hex(struct bytes text)
 }
 
 bool wire_session_of(struct bytes text, uint64_t *ret_session,
-                        struct bytes *ret_secret)
+                     struct bytes *ret_secret)
 {
     if (text.size != WIRE_SESSION_KEY || text.chars[WIRE_SESSION_ID] != '-') {
         return false;

@@ -49,6 +49,6 @@ bool wire_json_id(const struct wire_json *json);
 /* Is `text` the key of a session, "ID-SECRET", with an id other than 0?  `ret_secret` is borrowed
  * from `text`. */
 bool wire_session_of(struct bytes text, uint64_t *ret_session,
-                        struct bytes *ret_secret);
+                     struct bytes *ret_secret);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * turn.c -- the part of ZooKeeper's clients in a turn of the service; see hooks.h.
+ * turn.c -- the part of ZooKeeper's clients in a turn of the service; see port.h.
  */
 #include "lockd/core/commands/backlog.h"
 #include "lockd/core/commands/commands.h"

@@ -19,7 +19,7 @@ static void put_breadcrumbs(const struct view *v, struct wire_buffer *b)
     size_t through = 0;
     HTML(b, "<h1>");
     while (rest.size > 0) {
-        frame_begin_link(b, v->frame, "files/", bytes_of((const char *)v->name.data, through));
+        frame_begin_link(b, v->frame, "files/", bytes_of(v->name.data, through));
         HTML(b, "<bdi>");
         html_name_text(b, part);
         HTML(b, "</bdi></a><span>/</span>");

@@ -158,7 +158,7 @@ static struct wire_reply read_reply(struct reader *r, struct wire_memory *memory
     struct wire_reply reply;
     char detail[WIRE_DETAIL_MAX];
     if (line.size == 0 || !wire_parse_reply(memory, method,
-                                            bytes_of((const char *)line.data, line.size - 1),
+                                            bytes_of(line.data, line.size - 1),
                                             &reply, detail)) {
         return (struct wire_reply){.method = method};
     }

@@ -21,7 +21,7 @@ static const enum { LOCAL_SOCKET, ONE_PORT, ALL_PORTS } reaches[] = {LOCAL_SOCKE
 static const enum { STATUS, END, LIST_ONE, LIST_LOCK, LIST_PRINCIPAL, LIST_PAGE, LIST_ALL }
 actions[] = {STATUS, END, END, LIST_ONE, LIST_LOCK, LIST_PRINCIPAL, LIST_PAGE, LIST_ALL};
 
-static struct bytes wire_text_of(const char *text)
+static struct bytes text_of(const char *text)
 {
     return (struct bytes){.chars = text, .size = strlen(text)};
 }
@@ -90,9 +90,9 @@ static void send_request(struct world *w)
     if (action == END || action == LIST_ONE) {
         request.target_session = number;
     } else if (action == LIST_LOCK) {
-        request.name = wire_text_of(agent_name("l1", t->name));
+        request.name = text_of(agent_name("l1", t->name));
     } else if (action == LIST_PRINCIPAL) {
-        request.owner = wire_text_of(agent_principal(w, 1));
+        request.owner = text_of(agent_principal(w, 1));
     } else if (action == LIST_PAGE) {
         request.limit = 1;
     }

@@ -78,7 +78,7 @@ static const struct model_node *node_of(struct world *w, struct bytes name)
 /* Returns a random guard: a lock that the session may or may not hold, or some agent's newest
  * sequencer, whose lock may have been released long ago. */
 static struct lease_guard any_guard(struct world *w, uint32_t agent, uint32_t seat,
-                                   struct texts *t)
+                                    struct texts *t)
 {
     struct rng *rng = &w->agents->rng;
     const struct seat *s = &w->agents->all[agent].seats[seat];
@@ -163,7 +163,7 @@ static struct wire_request any_operation(struct world *w, uint32_t agent, uint32
 }
 
 static struct lease_condition any_condition(struct world *w, uint32_t agent, uint32_t seat,
-                                           struct texts *t)
+                                            struct texts *t)
 {
     struct rng *rng = &w->agents->rng;
     struct lease_condition c = {

@@ -40,15 +40,15 @@ static void on_ask(struct world *w, const struct event *event)
         return;
     }
     const struct wire_request request = {.caller.client = OPERATOR_CLIENT,
-                                            .caller.tag = ++fetch.tag,
-                                            .method = OP_CELL_BACKUP,
-                                            .caller.principal =
+                                         .caller.tag = ++fetch.tag,
+                                         .method = OP_CELL_BACKUP,
+                                         .caller.principal =
                                              bytes_of(LEASE_ROOT, strlen(LEASE_ROOT)),
-                                            .part_slot = fetch.part.slot,
-                                            .part_at = fetch.part.next,
-                                            .max_level = fetch.max_level,
-                                            .if_generation = LEASE_ANY,
-                                            .if_instance = LEASE_ANY};
+                                         .part_slot = fetch.part.slot,
+                                         .part_at = fetch.part.next,
+                                         .max_level = fetch.max_level,
+                                         .if_generation = LEASE_ANY,
+                                         .if_instance = LEASE_ANY};
     if (master != NULL && master->state == REPLICA_UP) {
         replica_request(w, master, &request);
     }

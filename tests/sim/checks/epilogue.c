@@ -44,12 +44,12 @@ static void on_write(struct world *w, const struct event *event)
 {
     struct replica *master = replica_master(w);
     const struct wire_request request = {.caller.client = OPERATOR_CLIENT,
-                                            .method = OP_NODE_PUT,
-                                            .caller.principal =
+                                         .method = OP_NODE_PUT,
+                                         .caller.principal =
                                                 bytes_of(LEASE_ROOT, strlen(LEASE_ROOT)),
-                                            .name = bytes_of("/ls/sim/epilogue", 16),
-                                            .if_generation = LEASE_ANY,
-                                            .if_instance = LEASE_ANY};
+                                         .name = bytes_of("/ls/sim/epilogue", 16),
+                                         .if_generation = LEASE_ANY,
+                                         .if_instance = LEASE_ANY};
     if (master != NULL && master->state == REPLICA_UP) {
         replica_request(w, master, &request);
     }

@@ -15,11 +15,11 @@ static void ask(struct world *w, struct replica *master, enum operation op, uint
     const struct bytes root = bytes_of(LEASE_ROOT, strlen(LEASE_ROOT));
     replica_request(w, master,
                     &(struct wire_request){.caller.client = OPERATOR_CLIENT,
-                                              .method = op,
-                                              .caller.principal = root,
-                                              .target_session = session,
-                                              .if_generation = LEASE_ANY,
-                                              .if_instance = LEASE_ANY});
+                                           .method = op,
+                                           .caller.principal = root,
+                                           .target_session = session,
+                                           .if_generation = LEASE_ANY,
+                                           .if_instance = LEASE_ANY});
 }
 
 /* Returns the id of a random session, preferably one that holds or awaits a lock; 0 if there is

@@ -19,15 +19,15 @@ static struct bytes text(const char *text)
 static struct wire_request request_of(struct bytes name, struct bytes owner)
 {
     return (struct wire_request){.caller.client = OPERATOR_CLIENT,
-                                    .method = OP_CELL_CONFIGURE,
-                                    .caller.principal = text(LEASE_ROOT),
-                                    .name = name,
-                                    .sets_quota = true,
-                                    .owner = owner,
-                                    .quota_nodes = LEASE_QUOTA_NONE,
-                                    .quota_bytes = LEASE_QUOTA_NONE,
-                                    .if_generation = LEASE_ANY,
-                                    .if_instance = LEASE_ANY};
+                                 .method = OP_CELL_CONFIGURE,
+                                 .caller.principal = text(LEASE_ROOT),
+                                 .name = name,
+                                 .sets_quota = true,
+                                 .owner = owner,
+                                 .quota_nodes = LEASE_QUOTA_NONE,
+                                 .quota_bytes = LEASE_QUOTA_NONE,
+                                 .if_generation = LEASE_ANY,
+                                 .if_instance = LEASE_ANY};
 }
 
 static struct wire_request any_quota(struct rng *rng)

@@ -243,7 +243,7 @@ static void on_request(struct world *w, const struct event *event)
     replica_request(w, r, &translated);
     if (replica_is_up(r) && number % 50 == 0) {
         const struct wire_request look = {.caller.client = state->connection,
-                                             .method = number % 100 == 0 ? OP_CELL_STATUS
+                                          .method = number % 100 == 0 ? OP_CELL_STATUS
                                                                      : OP_CELL_OVERVIEW};
         replica_request(w, r, &look);
     }

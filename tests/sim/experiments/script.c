@@ -140,7 +140,7 @@ static void call_file(struct world *w, uint32_t agent, const struct script_step 
                                     &request, TIMEOUT_MS, agent_call_done, context));
 }
 
-static struct bytes wire_text_of(const char *text)
+static struct bytes text_of(const char *text)
 {
     return (struct bytes){.chars = text, .size = strlen(text)};
 }
@@ -154,15 +154,15 @@ static void commit(struct world *w, uint32_t agent, const struct script_step *s)
     agent_name(agent_names[s->name], name);
     agent_name(agent_names[a->seats[0].locks[s->number].name], lock);
     const struct wire_request operations[] = {{.method = OP_NODE_PUT,
-                                               .name = wire_text_of(name),
+                                               .name = text_of(name),
                                                .kind = LEASE_FILE,
                                                .has_content = true,
-                                               .content = wire_text_of(content),
-                                               .guard = {.path = wire_text_of(lock)},
+                                               .content = text_of(content),
+                                               .guard = {.path = text_of(lock)},
                                                .if_generation = LEASE_ANY,
                                                .if_instance = LEASE_ANY},
                                               {.method = OP_NODE_CREATE,
-                                               .name = wire_text_of("/ls/local/n-"),
+                                               .name = text_of("/ls/local/n-"),
                                                .kind = LEASE_FILE,
                                                .sequential = true,
                                                .if_generation = LEASE_ANY,

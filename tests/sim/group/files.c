@@ -95,8 +95,8 @@ static void guard(struct op *op, const struct seat *seat, struct wire_request *r
         op->guard = h->node;
         op->token = engine_lock_token(h->lock);
         request->guard = (struct lease_guard){.path = user_name(op->user, h->node, name),
-                                             .mode = LEASE_EXCLUSIVE,
-                                             .token = op->token};
+                                              .mode = LEASE_EXCLUSIVE,
+                                              .token = op->token};
     }
 }
 

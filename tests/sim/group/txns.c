@@ -179,14 +179,14 @@ static struct bytes name_of(const struct txn *t, const struct node *n, struct na
 }
 
 static struct lease_guard guard_of(const struct txn *t, const struct txn_test *test,
-                                  struct names *names)
+                                   struct names *names)
 {
     if (test->node == NULL || test->test != LEASE_IF_HELD) {
         return (struct lease_guard){.token = 0};
     }
     return (struct lease_guard){.path = name_of(t, test->node, names),
-                               .mode = test->by_session ? LEASE_MODE_NONE : LEASE_EXCLUSIVE,
-                               .token = test->by_session ? 0 : test->number};
+                                .mode = test->by_session ? LEASE_MODE_NONE : LEASE_EXCLUSIVE,
+                                .token = test->by_session ? 0 : test->number};
 }
 
 /* Returns a nonexistent name that only carries the call's id.  The name is under the

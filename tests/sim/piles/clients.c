@@ -92,9 +92,9 @@ void clients_pass(void)
     for (uint32_t i = 0; i < BATCH_MAX && all.invalidations_count > 0; i++) {
         const struct invalidation owed = all.invalidations[--all.invalidations_count];
         submit(&all.clients[owed.session], &(struct wire_request){.method = OP_CACHE_ACK,
-                                                                    .caller.tag = TAG_IGNORED,
-                                                                    .session = owed.session,
-                                                                    .cache_number = owed.number});
+                                                                  .caller.tag = TAG_IGNORED,
+                                                                  .session = owed.session,
+                                                                  .cache_number = owed.number});
     }
 }
 
@@ -155,9 +155,9 @@ void client_send_numbered(struct client *c, struct wire_request request)
 void client_open_session(struct client *c, uint32_t lease_ms)
 {
     client_send(c, (struct wire_request){.method = OP_SESSION_OPEN,
-                                            .session = c->number,
-                                            .lease_ms = lease_ms,
-                                            .cache = pile_is(c->pile, CACHES)});
+                                         .session = c->number,
+                                         .lease_ms = lease_ms,
+                                         .cache = pile_is(c->pile, CACHES)});
 }
 
 void client_disconnect(struct client *c)

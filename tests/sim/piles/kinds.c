@@ -47,10 +47,10 @@ static struct client *client_of(const struct pile *pile, uint32_t item)
 static void put(struct client *c, struct bytes name, struct bytes data)
 {
     client_send(c, (struct wire_request){.method = OP_NODE_PUT,
-                                            .caller.principal = PILE_TEXT(LEASE_ROOT),
-                                            .name = name,
-                                            .content = data,
-                                            .parents = true});
+                                         .caller.principal = PILE_TEXT(LEASE_ROOT),
+                                         .name = name,
+                                         .content = data,
+                                         .parents = true});
 }
 
 /* ----------------------------------------------------------------- prepare */
@@ -82,9 +82,9 @@ static void protect_directory(struct pile *pile)
     put(pile->other, PILE_TEXT(LIST_NAME), PILE_TEXT("user\n"));
     client_send(pile->other,
                 (struct wire_request){.method = OP_NODE_SET_ACL,
-                                         .caller.principal = PILE_TEXT(LEASE_ROOT),
-                                         .name = directory_of(pile),
-                                         .acl = {PILE_TEXT("users"), PILE_TEXT("users")}});
+                                      .caller.principal = PILE_TEXT(LEASE_ROOT),
+                                      .name = directory_of(pile),
+                                      .acl = {PILE_TEXT("users"), PILE_TEXT("users")}});
 }
 
 static void protect_and_block(struct pile *pile)
@@ -97,8 +97,8 @@ static void protect_and_block(struct pile *pile)
 static void set_history(struct pile *pile, uint64_t bytes)
 {
     client_send(pile->other, (struct wire_request){.method = OP_CELL_CONFIGURE,
-                                                      .caller.principal = PILE_TEXT(LEASE_ROOT),
-                                                      .history_bytes = bytes});
+                                                   .caller.principal = PILE_TEXT(LEASE_ROOT),
+                                                   .history_bytes = bytes});
 }
 
 static void lengthen_history(struct pile *pile)
@@ -130,12 +130,12 @@ static void open_file(struct client *c, uint32_t item, uint64_t handle, bool rep
 {
     const size_t size = pile_is(c->pile, FILLED) ? sizeof content : 0;
     client_send_numbered(c, (struct wire_request){.method = OP_NODE_OPEN,
-                                                     .content = bytes_of(content, size),
-                                                     .name = name_of(c->pile, item, 0),
-                                                     .kind = LEASE_FILE,
-                                                     .ephemeral = true,
-                                                     .replace = replace,
-                                                     .handle = handle});
+                                                  .content = bytes_of(content, size),
+                                                  .name = name_of(c->pile, item, 0),
+                                                  .kind = LEASE_FILE,
+                                                  .ephemeral = true,
+                                                  .replace = replace,
+                                                  .handle = handle});
 }
 
 static void add_open_file(struct pile *pile, uint32_t item)
@@ -152,8 +152,8 @@ static void add_file(struct pile *pile, uint32_t item)
 {
     client_send(pile->owner,
                 (struct wire_request){.method = OP_NODE_PUT,
-                                         .name = name_of(pile, item, 0),
-                                         .ttl_ms = pile_is(pile, TIMED) ? pile_left_ms(pile) : 0});
+                                      .name = name_of(pile, item, 0),
+                                      .ttl_ms = pile_is(pile, TIMED) ? pile_left_ms(pile) : 0});
 }
 
 static void add_event(struct pile *pile, uint32_t item)
@@ -165,11 +165,11 @@ static void add_event(struct pile *pile, uint32_t item)
 static void watch(struct client *c, uint32_t item, struct bytes name, enum wire_scope scope)
 {
     const struct wire_watch added = {.watch = item + 1,
-                                        .name = name,
-                                        .scope = scope,
-                                        .watched = WIRE_WATCHED_ALL,
-                                        .from = LEASE_ANY,
-                                        .if_instance = LEASE_ANY};
+                                     .name = name,
+                                     .scope = scope,
+                                     .watched = WIRE_WATCHED_ALL,
+                                     .from = LEASE_ANY,
+                                     .if_instance = LEASE_ANY};
     client_send(
         c, (struct wire_request){.method = OP_WATCH_ADD, .watches = &added, .watches_count = 1});
 }
@@ -187,9 +187,9 @@ static void add_watch(struct pile *pile, uint32_t item)
 static void cache(struct client *c, uint32_t item)
 {
     client_send(c, (struct wire_request){.method = OP_NODE_GET,
-                                            .name = name_of(c->pile, item, 0),
-                                            .session = c->number,
-                                            .cache = true});
+                                         .name = name_of(c->pile, item, 0),
+                                         .session = c->number,
+                                         .cache = true});
 }
 
 static void add_cache(struct pile *pile, uint32_t item)
@@ -267,11 +267,11 @@ static void shorten_history(struct pile *pile)
 static void set_quota(struct pile *pile)
 {
     client_send(pile->other, (struct wire_request){.method = OP_CELL_CONFIGURE,
-                                                      .caller.principal = PILE_TEXT(LEASE_ROOT),
-                                                      .sets_quota = true,
-                                                      .name = directory_of(pile),
-                                                      .quota_nodes = 2 * (uint64_t)pile->count,
-                                                      .quota_bytes = LEASE_QUOTA_NONE});
+                                                   .caller.principal = PILE_TEXT(LEASE_ROOT),
+                                                   .sets_quota = true,
+                                                   .name = directory_of(pile),
+                                                   .quota_nodes = 2 * (uint64_t)pile->count,
+                                                   .quota_bytes = LEASE_QUOTA_NONE});
 }
 
 /* ----------------------------------------------------------------- is left */

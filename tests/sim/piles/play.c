@@ -94,8 +94,8 @@ static void build(struct pile *pile)
     const int size = snprintf(name, sizeof name, "/ls/local%s", pile->directory);
     add_clients(pile);
     client_send(pile->other, (struct wire_request){.method = OP_NODE_CREATE,
-                                                      .name = bytes_of(name, (size_t)size),
-                                                      .kind = LEASE_DIRECTORY});
+                                                   .name = bytes_of(name, (size_t)size),
+                                                   .kind = LEASE_DIRECTORY});
     clients_drain();
     if (pile->kind->prepare != NULL) {
         pile->kind->prepare(pile);

@@ -25,13 +25,13 @@ static void send_put(struct zoo *z, struct replica *master, uint32_t first, size
     write_u32(&w, f->count);
     replica_request(&z->world, master,
                     &(struct wire_request){.caller.client = FIRST_CLIENT + first,
-                                              .caller.tag = f->count++,
-                                              .method = OP_NODE_PUT,
-                                              .caller.principal = ZK_TEXT(LEASE_ROOT),
-                                              .name = ZK_TEXT(FLOODED),
-                                              .content = bytes_of(content, size),
-                                              .if_generation = LEASE_ANY,
-                                              .if_instance = LEASE_ANY});
+                                           .caller.tag = f->count++,
+                                           .method = OP_NODE_PUT,
+                                           .caller.principal = ZK_TEXT(LEASE_ROOT),
+                                           .name = ZK_TEXT(FLOODED),
+                                           .content = bytes_of(content, size),
+                                           .if_generation = LEASE_ANY,
+                                           .if_instance = LEASE_ANY});
 }
 
 /* The master may die in any of its turns. */

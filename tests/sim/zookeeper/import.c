@@ -103,10 +103,10 @@ static void on_arrival(struct world *w, const struct event *event)
     if (master != NULL && master->state == REPLICA_UP) {
         replica_request(w, master,
                         &(struct wire_request){.caller.client = OPERATOR,
-                                                  .caller.tag = m->tag,
-                                                  .method = m->op,
-                                                  .caller.principal = ZK_TEXT(LEASE_ROOT),
-                                                  .content = bytes_of(m->bytes, m->size)});
+                                               .caller.tag = m->tag,
+                                               .method = m->op,
+                                               .caller.principal = ZK_TEXT(LEASE_ROOT),
+                                               .content = bytes_of(m->bytes, m->size)});
     }
     free(m);
 }

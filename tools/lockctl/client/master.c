@@ -62,7 +62,7 @@ static bool read_map(struct master *m, uint64_t deadline_ms, struct group_map *r
                                      .name = text_of("/ls/local/" GROUP_FILE)};
     struct wire_reply reply;
     return ask_once(m, get, deadline_ms, &reply) && reply.error == WIRE_OK &&
-           group_map_parse(bytes_of(reply.content.data, reply.content.size), ret_map);
+           group_map_parse(reply.content, ret_map);
 }
 
 static struct master_cell copy_of(const struct group_cell *cell)

@@ -28,7 +28,7 @@ static inline struct bytes below_cell(struct bytes name)
         name.size > prefix ? memchr(name.chars + prefix, '/', name.size - prefix) : NULL;
     return slash == NULL ? (struct bytes){.chars = "", .size = 0}
                          : (struct bytes){.chars = slash,
-                                              .size = name.size - (size_t)(slash - name.chars)};
+                                          .size = name.size - (size_t)(slash - name.chars)};
 }
 
 /* Returns the precision with which to print the text by "%.*s". */

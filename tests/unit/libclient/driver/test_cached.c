@@ -235,7 +235,7 @@ static void test_many_threads(void **state)
     assert_int_equal(lockd_client_start(client), LOCKD_OK);
     struct lockd_session *session = open_caching(client);
     struct reading r = {.client = client,
-                       .options = {.size = sizeof r.options, .session = session}};
+                        .options = {.size = sizeof r.options, .session = session}};
     for (int i = 0; i < READERS; i++) {
         assert_int_equal(pthread_create(&threads[i], NULL, read_much, &r), 0);
     }

@@ -118,7 +118,7 @@ static inline uint64_t client_of(uint64_t session)
 }
 
 static inline struct wire_request cache_request_of(enum operation op, uint64_t tag,
-                                                      uint64_t session)
+                                                   uint64_t session)
 {
     struct wire_request request = request_of(op, tag, session);
     request.caller.client = client_of(session);

@@ -12,7 +12,7 @@ enum { LEASE = 1000 }; /* Default lease of the sessions in these tests. */
 /* ----------------------------------------------------------------- requests */
 
 static inline struct wire_request request_of(enum operation op, uint64_t tag,
-                                                uint64_t session)
+                                             uint64_t session)
 {
     return (struct wire_request){
         .caller.client = 1,
@@ -58,7 +58,7 @@ static inline void keepalive(struct cell *cell, uint32_t index, uint64_t tag, ui
 }
 
 static inline struct wire_request acquire_of(uint64_t tag, uint64_t session,
-                                                const char *name)
+                                             const char *name)
 {
     struct wire_request request = request_of(OP_LOCK_ACQUIRE, tag, session);
     request.name = bytes_of(name, strlen(name));

@@ -15,7 +15,7 @@ static const char *const principals[PRINCIPALS] = {"reader", "writer", "changer"
                                                    LEASE_ROOT};
 
 static struct wire_request request_by(enum who who, enum operation op, uint64_t tag,
-                                         uint64_t session, const char *name)
+                                      uint64_t session, const char *name)
 {
     struct wire_request request = request_of(op, tag, session);
     request.caller.client = 10 + who;
@@ -146,11 +146,11 @@ static enum lease_rc try(struct cell *cell, uint32_t i, enum who who, uint64_t t
     struct wire_request request =
         request_by(who, operations[i].op, tag, session ? who + 1 : 0, operations[i].name);
     const struct wire_watch watch = {.watch = 1,
-                                        .name = request.name,
-                                        .scope = WIRE_SCOPE_NODE,
-                                        .watched = WIRE_WATCHED_ALL,
-                                        .from = LEASE_ANY,
-                                        .if_instance = LEASE_ANY};
+                                     .name = request.name,
+                                     .scope = WIRE_SCOPE_NODE,
+                                     .watched = WIRE_WATCHED_ALL,
+                                     .from = LEASE_ANY,
+                                     .if_instance = LEASE_ANY};
     request.watches = &watch;
     request.watches_count = 1;
     request.create = operations[i].makes;

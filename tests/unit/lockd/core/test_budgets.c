@@ -98,18 +98,18 @@ static uint32_t watch_all(struct cell *cell, const char *principal, uint64_t cli
 {
     for (uint32_t count = 0;; count++) {
         const struct wire_watch watch = {.watch = ++last_tag,
-                                            .name = text("/ls/test/f"),
-                                            .scope = WIRE_SCOPE_NODE,
-                                            .watched = WIRE_WATCHED_ALL,
-                                            .from = LEASE_ANY,
-                                            .if_instance = LEASE_ANY};
+                                         .name = text("/ls/test/f"),
+                                         .scope = WIRE_SCOPE_NODE,
+                                         .watched = WIRE_WATCHED_ALL,
+                                         .from = LEASE_ANY,
+                                         .if_instance = LEASE_ANY};
         submit(cell, 0,
                &(struct wire_request){.caller.client = client,
-                                         .caller.tag = last_tag,
-                                         .method = OP_WATCH_ADD,
-                                         .caller.principal = text(principal),
-                                         .watches = &watch,
-                                         .watches_count = 1});
+                                      .caller.tag = last_tag,
+                                      .method = OP_WATCH_ADD,
+                                      .caller.principal = text(principal),
+                                      .watches = &watch,
+                                      .watches_count = 1});
         settle(cell);
         if (outcome_of(cell, last_tag) != SERVICE_DONE) {
             return count;

@@ -230,11 +230,11 @@ static void no_read_overtakes_a_page_of_watches(void **state)
     put(cell, m, 1, "a");
     pass(cell, 200);
     const struct wire_watch watch = {.watch = 1,
-                                        .name = bytes_of(NAME, strlen(NAME)),
-                                        .scope = WIRE_SCOPE_NODE,
-                                        .watched = WIRE_WATCHED_ALL,
-                                        .from = LEASE_ANY,
-                                        .if_instance = LEASE_ANY};
+                                     .name = bytes_of(NAME, strlen(NAME)),
+                                     .scope = WIRE_SCOPE_NODE,
+                                     .watched = WIRE_WATCHED_ALL,
+                                     .from = LEASE_ANY,
+                                     .if_instance = LEASE_ANY};
     struct wire_request request = request_of(OP_WATCH_ADD, 2, 0);
     request.watches = &watch;
     request.watches_count = 1;

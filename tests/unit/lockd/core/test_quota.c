@@ -65,7 +65,7 @@ static void refusals(void **state)
 
     /* There is room for each of the two files, but not for both. */
     const struct wire_request operations[] = {named(OP_NODE_PUT, 0, "/ls/test/d/a"),
-                                                 named(OP_NODE_PUT, 0, "/ls/test/d/b")};
+                                              named(OP_NODE_PUT, 0, "/ls/test/d/b")};
     const struct wire_txn txn = {.then = operations, .then_count = 2};
     struct wire_request request = request_of(OP_NODE_TXN, 3, 0);
     request.txn = txn;

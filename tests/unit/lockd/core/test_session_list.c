@@ -54,7 +54,7 @@ static struct cell *start(uint32_t replicas)
 }
 
 static struct wire_request by(const char *principal, enum operation op, uint64_t session,
-                                 const char *name)
+                              const char *name)
 {
     struct wire_request request = request_of(op, next_tag(), session);
     request.caller.principal = word(principal);

@@ -35,7 +35,7 @@ static struct bytes text(const char *string)
 }
 
 static struct wire_request by(const char *principal, enum operation op, uint64_t session,
-                                 const char *name)
+                              const char *name)
 {
     struct wire_request request = request_of(op, ++last_tag, session);
     request.caller.principal = text(principal);

@@ -191,7 +191,7 @@ static void nothing_near_a_reservation_is_cached(void **state)
     struct scene *s = scene_start(1);
     open_cache(s->west, 0, 1, CACHE);
     const struct wire_request operations[] = {about(OP_NODE_PUT, EAST_FILE),
-                                                 about(OP_NODE_GET, WEST_FILE)};
+                                              about(OP_NODE_GET, WEST_FILE)};
     const struct wire_txn txn = {.then = operations, .then_count = 2};
     struct wire_request request = about(OP_NODE_TXN, "");
     request.txn = txn;

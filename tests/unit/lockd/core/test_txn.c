@@ -82,7 +82,7 @@ static struct bytes name_of(const char *name)
 }
 
 static struct wire_request operation(enum operation op, const char *name,
-                                        const char *content)
+                                     const char *content)
 {
     return (struct wire_request){
         .method = op,
@@ -115,9 +115,9 @@ static void send(struct cell *cell, uint32_t m, uint64_t tag, uint64_t session,
                  uint32_t then_count)
 {
     const struct wire_txn txn = {.conditions = condition,
-                                    .conditions_count = condition != NULL,
-                                    .then = then,
-                                    .then_count = then_count};
+                                 .conditions_count = condition != NULL,
+                                 .then = then,
+                                 .then_count = then_count};
     struct wire_request request = request_of(OP_NODE_TXN, tag, session);
     request.txn = txn;
     submit(cell, m, &request);
@@ -219,7 +219,7 @@ static void large_ones_are_refused(void **state)
     condition.test = LEASE_IF_CONTENT;
     condition.content = bytes_of(large, sizeof large); /* More than an entry has. */
     const struct wire_txn only_conditions = {.conditions = &condition,
-                                                .conditions_count = 1};
+                                             .conditions_count = 1};
     struct wire_request request = request_of(OP_NODE_TXN, 1, 0);
     request.txn = only_conditions;
     submit(cell, m, &request);
@@ -298,8 +298,8 @@ static void a_retry_has_the_same_results(void **state)
     const struct wire_request *then;
     uint32_t count;
     struct wire_request again[] = {operation(OP_NODE_GET, "/ls/test/f", ""),
-                                      write_of("/ls/test/f", "new"),
-                                      operation(OP_NODE_GET, "/ls/test/f", "")};
+                                   write_of("/ls/test/f", "new"),
+                                   operation(OP_NODE_GET, "/ls/test/f", "")};
     then = again;
     count = 3;
     /* The last two are others under the old number, from a client that is wrong. */
@@ -533,11 +533,11 @@ static void caches_forget_what_changes(void **state)
             assert_true(may_cache(cell, m, 10 + j, R1, names[j]));
         }
         const struct wire_txn txn = {.conditions = &condition,
-                                        .conditions_count = 1,
-                                        .then = cases[i].then,
-                                        .then_count = 2,
-                                        .otherwise = cases[i].otherwise,
-                                        .otherwise_count = 1};
+                                     .conditions_count = 1,
+                                     .then = cases[i].then,
+                                     .then_count = 2,
+                                     .otherwise = cases[i].otherwise,
+                                     .otherwise_count = 1};
         struct wire_request request = request_of(OP_NODE_TXN, 30, 0);
         request.txn = txn;
         submit(cell, m, &request);
@@ -593,7 +593,7 @@ static void rights_of_guards_may_change(void **state)
     open_cache(cell, m, 8, R1);
 
     struct wire_request writes[2] = {write_of("/ls/test/f", "1"),
-                                        write_of("/ls/test/f", "2")};
+                                     write_of("/ls/test/f", "2")};
     const struct wire_txn txn = {.then = &writes[1], .then_count = 1};
     for (int i = 0; i < 2; i++) {
         writes[i].guard = (struct lease_guard){

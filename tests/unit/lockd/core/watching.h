@@ -143,7 +143,7 @@ static inline void expect(struct watching *w, const char *expected)
 }
 
 static inline struct wire_watch watch_of(uint64_t watch, const char *name,
-                                            enum wire_scope scope, uint32_t watched)
+                                         enum wire_scope scope, uint32_t watched)
 {
     return (struct wire_watch){
         .watch = watch,

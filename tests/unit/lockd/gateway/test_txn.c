@@ -42,7 +42,7 @@ static int free_scene(void **state)
 }
 
 static void parse(struct scene *s, const char *method, const char *params,
-                      struct wire_request *ret_request)
+                  struct wire_request *ret_request)
 {
     static char line[4096];
     struct wire_refusal refusal;

@@ -163,14 +163,14 @@ static void test_list_fits_into_a_line(void **state)
     assert_non_null(page);
     for (size_t i = 0; i < COUNT; i++) {
         page[i] = (struct lease_child){.name = bytes_of(name, sizeof name),
-                                      .stat = {.kind = LEASE_DIRECTORY,
-                                               .instance = WIRE_NUMBER_MAX,
-                                               .content_generation = WIRE_NUMBER_MAX,
-                                               .lock_generation = WIRE_NUMBER_MAX,
-                                               .acl_generation = WIRE_NUMBER_MAX,
-                                               .revision = WIRE_NUMBER_MAX,
-                                               .modified_wall_ms = WIRE_NUMBER_MAX,
-                                               .children = WIRE_NUMBER_MAX}};
+                                       .stat = {.kind = LEASE_DIRECTORY,
+                                                .instance = WIRE_NUMBER_MAX,
+                                                .content_generation = WIRE_NUMBER_MAX,
+                                                .lock_generation = WIRE_NUMBER_MAX,
+                                                .acl_generation = WIRE_NUMBER_MAX,
+                                                .revision = WIRE_NUMBER_MAX,
+                                                .modified_wall_ms = WIRE_NUMBER_MAX,
+                                                .children = WIRE_NUMBER_MAX}};
     }
     const struct wire_reply sent = {.id = BYTES_LITERAL("1"),
                                     .method = OP_NODE_LIST,
