@@ -164,6 +164,7 @@ void model_add_event(struct model_step *step, const struct model_node *node,
     struct model_event *happened = &m->events[m->events_count++];
     *happened = (struct model_event){.event = *event, .by = step->session};
     happened->event.revision = step->revision;
+    happened->event.wall_ms = step->wall_ms;
     happened->event.path = node->path;
     happened->event.kind = node->kind;
     happened->event.instance = node->instance;

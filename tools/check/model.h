@@ -11,7 +11,7 @@
  *     model_lock.c     locks, waiters and lock-delays
  *     model_open.c     openers of ephemeral nodes
  *     model_parents.c  directories that a command creates above its node
- *     model_quota.c    quotas, files that expire, and the cell's clock
+ *     model_quota.c    limits, quotas, files that expire, and the cell's clock
  *     model_txn.c      transactions, and writes that depend on a lock
  *     model_session.c  sessions and their outcomes; calls the function for a command
  */
@@ -70,8 +70,8 @@ struct model_open {
 };
 
 struct model_event {
-    struct lease_event event; /* Its `wall_ms` is not set. */
-    uint64_t by;              /* The session whose command caused it; 0: none. */
+    struct lease_event event;
+    uint64_t by; /* The session whose command caused it; 0: none. */
 };
 
 /* The outcome of a session's request.  It is never removed, even when acknowledged. */
@@ -80,7 +80,7 @@ struct model_outcome {
     enum lease_rc rc;
     uint64_t token;
     struct history_index index;
-    struct lease_stat stat; /* PUT, CREATE, DELETE: as in struct history_result. */
+    struct lease_stat stat; /* This and `created`: as in struct lease_result. */
     bool created;
     struct bytes results; /* TXN: see model_results_begin(). */
 };
@@ -120,7 +120,8 @@ struct model {
     uint32_t opens_count, opens_capacity;
     struct model_quota *quotas;
     uint32_t quotas_count, quotas_capacity;
-    uint64_t clock_ms; /* The cell's clock. */
+    struct model_quota refusing; /* The cause of the last LEASE_QUOTA. */
+    uint64_t clock_ms;           /* The cell's clock. */
     uint32_t stretch_ms;
     uint32_t closed_ms;         /* How long all locks are closed after model_new_cell(); 0: they
                                  * aren't. */
@@ -174,6 +175,10 @@ bool model_acl_unchanged_since(const struct model *m, struct bytes acl, uint64_t
 /* The token with which the claim holds the lock, or held it. */
 uint64_t model_token(const struct model *m, const struct model_claim *claim);
 
+/* What the cell's limits count.  An ended session counts until its holdings are cleared. */
+uint64_t model_content_bytes(const struct model *m);
+uint64_t model_counted_sessions(const struct model *m);
+
 /* How much a quota counts at present. */
 struct model_usage {
     uint64_t nodes, bytes;
@@ -222,7 +227,7 @@ bool model_has_holdings(const struct model *m, uint64_t session);
 /* Whether the command's principal has the right that it needs.  This is checked first, so a
  * refusal doesn't show whether the node exists. */
 bool model_may_command(const struct model *m, const struct lease_command *c);
-enum lease_rc model_set_acl(struct model_step *step);
+enum lease_rc model_set_acl(struct model_step *step, struct lease_stat *ret_stat);
 
 /* Whether the holding exists on which a command of the session depends. */
 bool model_guard_holds(const struct model *m, const struct lease_guard *guard,
@@ -236,8 +241,7 @@ enum lease_rc model_execute_file(struct model_step *step, struct lease_stat *ret
 /* LEASE_OK if the step may create a node of this size at the path, with the directories that
  * are missing above it, or let a node grow. */
 enum lease_rc model_allow_new(const struct model_step *step, struct bytes path, uint64_t bytes);
-enum lease_rc model_allow_growth(const struct model *m, const struct model_node *node,
-                                 uint64_t new_size);
+enum lease_rc model_allow_growth(struct model *m, const struct model_node *node, uint64_t new_size);
 enum lease_rc model_set_quota(struct model_step *step);
 void model_remove_quota(struct model *m, uint64_t instance);
 
@@ -282,7 +286,7 @@ void model_add_event(struct model_step *step, const struct model_node *node,
 struct model_node *model_make_node(struct model_step *step, struct bytes path,
                                    enum lease_kind kind, struct bytes content, bool ephemeral);
 
-/* Writes the content, unless that exceeds a quota. */
+/* Writes the content, unless that exceeds a limit or a quota. */
 enum lease_rc model_write(struct model_step *step, struct model_node *node, struct bytes content);
 
 /* Also ends the node's claims and openers, and removes its parent if that is now unused. */
@@ -305,7 +309,7 @@ enum lease_rc model_end_lock_delay(struct model_step *step);
 
 /* Openers. */
 bool model_is_open(const struct model *m, uint64_t instance);
-enum lease_rc model_open(struct model_step *step);
+enum lease_rc model_open(struct model_step *step, struct model_outcome *outcome);
 enum lease_rc model_close(struct model_step *step);
 void model_close_node(struct model *m, uint64_t instance);
 void model_close_session(struct model_step *step, uint64_t session);

@@ -288,7 +288,7 @@ static enum lease_rc check_names(const struct model *m, const struct lease_comma
     return LEASE_OK;
 }
 
-enum lease_rc model_set_acl(struct model_step *step)
+enum lease_rc model_set_acl(struct model_step *step, struct lease_stat *ret_stat)
 {
     const struct lease_command *c = step->command;
     struct model_node *node = model_find(step->m, c->path);
@@ -307,6 +307,9 @@ enum lease_rc model_set_acl(struct model_step *step)
         node->revision = step->revision;
         node->modified_wall_ms = step->wall_ms;
         model_add_event(step, node, &(struct lease_event){.change = LEASE_ACL_CHANGED});
+    }
+    if (rc == LEASE_OK || rc == LEASE_CONFLICT) {
+        *ret_stat = model_stat(step->m, node);
     }
     return rc;
 }

@@ -252,6 +252,7 @@ static enum lease_rc acquire_missing(struct model_step *step, struct model_outco
     model_make_parents(step, c->path, /* implicit= */ c->ephemeral);
     const struct model_node *node =
         model_make_node(step, c->path, LEASE_FILE, bytes_of(NULL, 0), c->ephemeral);
+    outcome->created = true;
     return q.closed ? start_waiting(step, node->instance)
                     : acquire_now(step, node->instance, outcome);
 }

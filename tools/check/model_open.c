@@ -119,7 +119,7 @@ static enum lease_rc replace(struct model_step *step, struct model_node *node)
     return rc;
 }
 
-enum lease_rc model_open(struct model_step *step)
+static enum lease_rc open_node(struct model_step *step)
 {
     struct model *m = step->m;
     const struct lease_command *c = step->command;
@@ -149,6 +149,18 @@ enum lease_rc model_open(struct model_step *step)
     }
     add_opener(step, node->instance);
     return LEASE_OK;
+}
+
+enum lease_rc model_open(struct model_step *step, struct model_outcome *outcome)
+{
+    const struct model *m = step->m;
+    const uint64_t instances = m->instances;
+    const enum lease_rc rc = open_node(step);
+    if (rc == LEASE_OK) {
+        outcome->stat = model_stat(m, model_find(m, step->command->path));
+        outcome->created = m->instances > instances;
+    }
+    return rc;
 }
 
 enum lease_rc model_close(struct model_step *step)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * model_quota.c -- quotas, files that expire, and the cell's clock.
+ * model_quota.c -- limits, quotas, files that expire, and the cell's clock.
  *
  * Nothing is counted in advance. Every check looks at all nodes.
  */
@@ -41,38 +41,57 @@ struct model_usage model_usage(const struct model *m, const struct model_quota *
     return usage;
 }
 
-/* What doesn't grow is allowed, even if a quota is exceeded because it was lowered. */
-static enum lease_rc check_quotas(const struct model *m, struct bytes path, struct bytes owner,
-                                  uint64_t nodes, uint64_t bytes)
+uint64_t model_content_bytes(const struct model *m)
 {
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < m->count; i++) {
+        bytes += m->nodes[i].content.size;
+    }
+    return bytes;
+}
+
+/* If several quotas refuse a command, the one with the highest rank is reported: that of the
+ * owner, or else that of the nearest directory. */
+static size_t rank(const struct model *m, const struct model_quota *quota)
+{
+    return quota->instance == 0 ? SIZE_MAX : model_find_instance(m, quota->instance)->path.size;
+}
+
+/* What doesn't grow is allowed, even if a quota is exceeded because it was lowered. */
+static enum lease_rc allow_more(struct model *m, struct bytes path, struct bytes owner,
+                                uint64_t nodes, uint64_t bytes)
+{
+    if ((nodes > 0 && m->count + nodes > m->limits.nodes) ||
+        (bytes > 0 && model_content_bytes(m) + bytes > m->limits.content_bytes)) {
+        return LEASE_LIMIT;
+    }
+    enum lease_rc rc = LEASE_OK;
     for (uint32_t i = 0; i < m->quotas_count; i++) {
         const struct model_quota *quota = &m->quotas[i];
-        if (counts(m, quota, path, owner)) {
+        if (counts(m, quota, path, owner) &&
+            (rc == LEASE_OK || rank(m, quota) > rank(m, &m->refusing))) {
             const struct model_usage usage = model_usage(m, quota);
             if ((nodes > 0 && usage.nodes + nodes > quota->nodes) ||
                 (bytes > 0 && usage.bytes + bytes > quota->bytes)) {
-                return LEASE_QUOTA;
+                m->refusing = *quota;
+                rc = LEASE_QUOTA;
             }
         }
     }
-    return LEASE_OK;
+    return rc;
 }
 
 enum lease_rc model_allow_new(const struct model_step *step, struct bytes path, uint64_t bytes)
 {
-    const struct model *m = step->m;
-    const uint64_t nodes = 1 + model_missing_parents(m, path);
-    return m->count + nodes > m->limits.nodes
-               ? LEASE_LIMIT
-               : check_quotas(m, path, model_owner(step), nodes, bytes);
+    const uint64_t nodes = 1 + model_missing_parents(step->m, path);
+    return allow_more(step->m, path, model_owner(step), nodes, bytes);
 }
 
-enum lease_rc model_allow_growth(const struct model *m, const struct model_node *node,
-                                 uint64_t new_size)
+enum lease_rc model_allow_growth(struct model *m, const struct model_node *node, uint64_t new_size)
 {
     const uint64_t size = node->content.size;
-    return check_quotas(m, node->path, node->owner, /* nodes= */ 0,
-                        new_size > size ? new_size - size : 0);
+    return allow_more(m, node->path, node->owner, /* nodes= */ 0,
+                      new_size > size ? new_size - size : 0);
 }
 
 static void drop_quota(struct model *m, uint32_t index)

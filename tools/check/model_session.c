@@ -2,7 +2,7 @@
  *
  * model_session.c -- sessions and their outcomes, and the execution of commands.
  *
- * The limits on outcomes and sessions are not modelled, because no test reaches them.
+ * The limit on outcomes is not modelled, because no test that uses the model reaches it.
  */
 #include "tools/check/model.h"
 
@@ -32,6 +32,15 @@ bool model_session_lives(const struct model *m, uint64_t id)
 {
     const struct model_session *s = find_session(m, id);
     return s != NULL && !s->over;
+}
+
+uint64_t model_counted_sessions(const struct model *m)
+{
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < m->sessions_count; i++) {
+        count += !m->sessions[i].over || m->sessions[i].left_slot != 0;
+    }
+    return count;
 }
 
 static const struct model_outcome *outcome_in(const struct model_session *s, uint64_t request)
@@ -119,6 +128,8 @@ static enum lease_rc cancel(struct model_step *step, struct model_session *s,
     const struct model_outcome *stored = outcome_in(s, c->target.request);
     if (stored != NULL) {
         outcome->token = stored->token;
+        outcome->stat = stored->stat;
+        outcome->created = stored->created;
         return stored->rc;
     }
     if (c->target.request != c->request) {
@@ -185,6 +196,9 @@ static enum lease_rc open_session(struct model *m, uint64_t id, struct bytes pri
     if (model_session_lives(m, id)) {
         return LEASE_EXISTS;
     }
+    if (model_counted_sessions(m) >= m->limits.sessions) {
+        return LEASE_LIMIT;
+    }
     m->sessions =
         alloc_grow(m->sessions, m->sessions_count, &m->sessions_capacity, sizeof *m->sessions);
     m->sessions[m->sessions_count++] = (struct model_session){.id = id, .principal = principal};
@@ -249,7 +263,7 @@ static enum lease_rc execute(struct model_step *step, struct model_session *s,
     case LEASE_CMD_RELEASE:
         return model_release(step);
     case LEASE_CMD_OPEN:
-        return model_open(step);
+        return model_open(step, outcome);
     case LEASE_CMD_CLOSE:
         return model_close(step);
     case LEASE_CMD_CANCEL:
@@ -261,7 +275,7 @@ static enum lease_rc execute(struct model_step *step, struct model_session *s,
     case LEASE_CMD_SESSION_END:
         return mark_ending(step);
     case LEASE_CMD_SET_ACL:
-        return model_set_acl(step);
+        return model_set_acl(step, &outcome->stat);
     case LEASE_CMD_SESSION_EXPIRE:
     case LEASE_CMD_TIMEOUT:
     case LEASE_CMD_DELAY_OVER:

@@ -227,11 +227,7 @@ static enum lease_rc execute(struct model_step *step, struct lease_op_result *re
         return get(m, c, result);
     }
     if (c->type == LEASE_CMD_SET_ACL) {
-        const enum lease_rc rc = model_set_acl(step);
-        if (rc == LEASE_OK) {
-            result->stat = model_stat(m, model_find(m, c->path));
-        }
-        return rc;
+        return model_set_acl(step, &result->stat);
     }
     const enum lease_rc rc = model_execute_file(step, &result->stat, &result->created);
     result->created |= c->type == LEASE_CMD_CREATE;
