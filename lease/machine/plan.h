@@ -9,7 +9,7 @@
  *
  * A dry run on a copy of the whole state would be simpler, but the state may have gigabytes.
  * Checking only the conditions, as etcd does, would make clients repeat each check as a condition.
- * test_txn_model.c compares plan and execution with a naive model.
+ * tests/unit/lease/model/ compares plan and execution with a naive model.
  */
 #ifndef LEASE_MACHINE_PLAN_H
 #define LEASE_MACHINE_PLAN_H

@@ -10,7 +10,7 @@ draw_samples_exe = executable('draw_samples', 'lockd/http/draw_samples.c',
 engine_libs = [client_engine_lib, wire_lib]
 # Left to `tools/test.sh --part sanitized`, which runs all of them.
 slow_unit_tests = [
-  'lease/lock_model', 'lease/quota', 'lease/txn_model', 'lockd/core/access', 'lockd/core/backlog',
+  'lockd/core/access', 'lockd/core/backlog',
   'lockd/core/cache_bounds', 'lockd/core/cache_model', 'lockd/core/level',
   'lockd/core/watch_fanout', 'lockd/core/watch_model', 'tools/application_long', 'tools/check_txn',
 ]
@@ -18,14 +18,13 @@ foreach unit : [
   ['paxos', paxos_lib,
    ['ballot', 'codec', 'containers', 'heap_walk', 'memory', 'nearest', 'retired', 'shares']],
   ['lease', lease_lib,
-   ['acl', 'acl_index', 'acl_model', 'acl_names', 'browse', 'command',
+   ['acl', 'acl_index', 'acl_names', 'browse', 'command',
     'group_change', 'group_map',
-    'group_migration', 'group_order', 'history', 'keeper', 'leftover', 'lock', 'lock_model',
-    'longest', 'machine', 'model', 'new_cell', 'open', 'path', 'places', 'quota', 'rows',
+    'group_migration', 'group_order', 'history', 'keeper', 'leftover', 'lock',
+    'longest', 'machine', 'new_cell', 'open', 'path', 'places', 'quota', 'rows',
     'ephemeral', 'parents', 'salvage', 'salvage_znodes', 'znode_import', 'znode_quota',
     'session', 'twophase', 'twophase_bounds', 'twophase_model', 'twophase_orders',
-    'timer', 'tree', 'txn', 'txn_bounds', 'txn_model', 'znode', 'znode_random', 'znode_rows']],
-  ['lease', [check_lib, lease_lib, paxos_lib], ['ephemeral_model']],
+    'timer', 'tree', 'txn', 'txn_bounds', 'znode', 'znode_random', 'znode_rows']],
   ['lockd/audit', shell_lib, ['audit', 'file', 'line', 'writer']],
   ['lockd/config', shell_lib, ['config', 'other_cells']],
   ['lockd/os', shell_lib, ['channel', 'headroom', 'large_pages', 'polling', 'shell', 'sockets']],
@@ -85,6 +84,15 @@ foreach unit : [
          suite: suites, env: test_env, protocol: 'tap', timeout: 120)
   endforeach
 endforeach
+
+test('lease/model',
+     executable('test_lease_model', 'lease/model/test_model.c', 'lease/model/run.c',
+                'lease/model/compare_command.c', 'lease/model/compare_state.c',
+                'lease/model/next_file.c', 'lease/model/next_lock.c', 'lease/model/next_txn.c',
+                'lease/model/next_ephemeral.c',
+                include_directories: root, link_with: [check_lib, lease_lib, paxos_lib],
+                dependencies: cmocka, override_options: 'optimization=0'),
+     suite: 'unit', env: test_env, protocol: 'tap', timeout: 300)
 
 test('tools/backup_file',
      executable('test_tools_backup_file', 'tools/test_backup_file.c',

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Locks with places: one story for each rule. test_lock_model.c has random ones.
+ * Locks with places: one story for each rule. model/next_lock.c makes random ones.
  */
 #include "tests/unit/lease/reload.h"
 

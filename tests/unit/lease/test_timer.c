@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Files that expire: what begins, renews and ends their time, and when they are deleted. Then
- * random commands, compared with a naive model.
+ * Files that expire: what begins, renews and ends their time, and when they are deleted.
  */
-#include "lease/keeper.h"
-#include "paxos/base/rng.h"
 #include "tests/unit/lease/reload.h"
 #include "tests/unit/lease/simple_txn.h"
 
@@ -339,137 +336,6 @@ static void test_new_cell(void **state)
     end(&heap, l);
 }
 
-/* -------------------------------------------------------------------- model */
-
-enum { FILES = 4, HOLDERS = 3 };
-
-struct model_file {
-    bool exists, expired;
-    uint64_t instance, generation, ttl_ms, written_ms; /* ttl_ms 0: none. */
-    uint64_t token[HOLDERS];                           /* 0: doesn't hold the lock. */
-};
-
-static const char *const files[FILES] = {"a", "b", "c", "d"};
-
-static bool is_locked(const struct model_file *f)
-{
-    return f->token[0] + f->token[1] + f->token[2] > 0;
-}
-
-static void compare(const struct lease_state *l, const struct model_file *model)
-{
-    for (unsigned i = 0; i < FILES; i++) {
-        const struct model_file *f = &model[i];
-        struct lease_stat stat;
-        struct bytes content;
-        assert_int_equal(lease_get(l, text(files[i]), &stat, &content),
-                         f->exists ? LEASE_OK : LEASE_NO_NODE);
-        if (f->exists) {
-            assert_int_equal(stat.instance, f->instance);
-            assert_int_equal(ttl_of(l, files[i]), f->ttl_ms);
-        }
-    }
-}
-
-static void random_write(struct lease_state *l, struct rng *rng, unsigned i,
-                         struct model_file *f)
-{
-    static const uint64_t times[] = {0, 0, TTL, 4 * STEP, LEASE_TTL_NONE};
-    const uint64_t ttl_ms = times[rng_below(rng, 5)];
-    const struct lease_command write = with_ttl(ttl_ms, put(files[i], "x"));
-    uint8_t space[256];
-    const struct lease_result result =
-        must(l, rng_below(rng, 3) == 0 ? simple_txn(&write, 1, space, sizeof space) : write);
-    struct lease_stat stat = result.stat;
-    struct bytes content;
-    lease_get(l, text(files[i]), &stat, &content);
-    *f = (struct model_file){.exists = true,
-                             .instance = stat.instance,
-                             .generation = stat.content_generation,
-                             .ttl_ms = ttl_ms == LEASE_TTL_NONE ? 0
-                                       : ttl_ms == 0            ? f->ttl_ms
-                                                                : ttl_ms,
-                             .written_ms = lease_clock_ms(l),
-                             .token = {f->token[0], f->token[1], f->token[2]}};
-}
-
-/* `request` is new. */
-static void random_event(struct lease_state *l, struct rng *rng, uint64_t request,
-                         struct model_file *model)
-{
-    const unsigned i = (unsigned)rng_below(rng, FILES);
-    const unsigned holder = (unsigned)rng_below(rng, HOLDERS);
-    struct model_file *f = &model[i];
-    switch (rng_below(rng, 8)) {
-    case 0:
-    case 1:
-        random_write(l, rng, i, f);
-        break;
-    case 2:
-        if (f->exists && f->token[holder] == 0) {
-            f->token[holder] = must(l, with_ack(request - 1, acquire(holder + 1, request,
-                                                                     files[i], LEASE_SHARED)))
-                                   .token;
-        }
-        break;
-    case 3:
-        if (f->token[holder] != 0) {
-            must(l, with_ack(request - 1,
-                             release(holder + 1, request, files[i], f->token[holder])));
-            f->token[holder] = 0;
-        }
-        break;
-    case 4:
-    case 5: {
-        const uint64_t generation = f->generation - (rng_below(rng, 4) == 0);
-        must(l, node_old(f->instance, generation, 0));
-        f->expired |= f->exists && f->ttl_ms != 0 && generation == f->generation;
-        break;
-    }
-    case 6:
-        advance_clock(l, 1);
-        break;
-    default:
-        assert_int_equal(apply(l, delete_any(files[i])).rc, !f->exists     ? LEASE_NO_NODE
-                                                            : is_locked(f) ? LEASE_LOCKED
-                                                                           : LEASE_OK);
-        f->exists &= is_locked(f);
-        break;
-    }
-    if (!f->exists || (f->expired && !is_locked(f))) {
-        *f = (struct model_file){.instance = f->instance, .generation = f->generation};
-    }
-}
-
-static void test_model(void **state)
-{
-    (void)state;
-    for (uint64_t seed = 1; seed <= 10; seed++) {
-        struct rng rng = {.state = seed};
-        struct heap heap;
-        struct lease_state *l = fixture(&heap);
-        struct keeper *k = keeper_new(
-            &(struct lease_allocator){heap_allocate, heap_release, heap_exhausted, &heap},
-            /* drift_ppm= */ 0);
-        struct model_file model[FILES] = {{.exists = false}};
-        for (uint64_t session = 1; session <= HOLDERS; session++) {
-            must(l, open_session(session));
-        }
-        for (uint64_t request = 1; request < 1500; request++) {
-            random_event(l, &rng, request, model);
-            compare(l, model);
-            lease_check(l);
-            if (rng_below(&rng, 50) == 0) {
-                reload(&heap, &l);
-                keeper_begin(k, l, 1000);
-                keeper_check(k, l);
-            }
-        }
-        keeper_free(k);
-        end(&heap, l);
-    }
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -477,7 +343,6 @@ int main(void)
         cmocka_unit_test(test_expiry),       cmocka_unit_test(test_locked),
         cmocka_unit_test(test_transactions), cmocka_unit_test(test_keys),
         cmocka_unit_test(test_clock),        cmocka_unit_test(test_new_cell),
-        cmocka_unit_test(test_model),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Transactions: what each operation finds, what they return, and that a refused one changes
- * nothing.  test_txn_model.c tries random ones.
+ * nothing.  model/next_txn.c makes random ones.
  */
 #include "tests/unit/lease/txn_fixture.h"
 
