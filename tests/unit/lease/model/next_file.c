@@ -63,7 +63,8 @@ struct lease_command next_acl_command(struct run *run)
     for (int right = 0; right < LEASE_RIGHTS; right++) {
         names[right] = ANY(run, lists);
     }
-    const uint64_t kind = below(run, 8);
+    /* An ACL is mostly a file, so that nodes can name it and the other ACL can include it. */
+    const uint64_t kind = strncmp(path, "acl/", 4) == 0 && percent(run, 70) ? 0 : below(run, 8);
     const struct lease_command c = kind < 2   ? put(path, ANY(run, contents))
                                    : kind < 4 ? create(path, LEASE_DIRECTORY, "")
                                    : kind < 5 ? delete_any(path)
