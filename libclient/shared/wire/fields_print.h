@@ -18,7 +18,8 @@
 
 WIRE_INLINE struct bytes wire_field_text(const struct wire_field *field, const void *record)
 {
-    return *(const struct bytes *)wire_at(record, field->member);
+    const struct bytes *text = wire_at(record, field->member);
+    return bytes_of(text->data, text->size);
 }
 
 /* The struct of an OBJECT or INLINE row. */
