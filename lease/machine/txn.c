@@ -134,11 +134,12 @@ void txn_write_head(struct writer *w, bool succeeded, enum lease_section refused
 struct lease_op_result txn_result_of(const struct lease_command *operation,
                                      const struct lease_result *result)
 {
-    struct lease_op_result op_result = {.stat = result->stat, .created = result->created};
+    struct bytes content = bytes_of(NULL, 0);
     if (operation->type == LEASE_CMD_GET && result->stat.content_generation > 0) {
-        op_result.content = result->content.size > 0 ? result->content : bytes_of("", 0);
+        content = result->content.size > 0 ? result->content : bytes_of("", 0);
     }
-    return op_result;
+    return (struct lease_op_result){
+        .stat = result->stat, .created = result->created, .content = content};
 }
 
 void txn_write_result(struct writer *w, const struct lease_op_result *result)
