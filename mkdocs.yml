@@ -36,17 +36,17 @@ nav:
       - Install: operating/install.md
       - operating/containers.md
       - operating/balancers.md
-      - Secure: operating/secure.md
+      - Secure and audit: operating/secure.md
       - Access control: operating/access.md
       - TLS: operating/tls.md
-      - Monitor: operating/monitor.md
+      - Monitor and web console: operating/monitor.md
       - operating/backup.md
       - Maintain and upgrade: operating/maintain.md
       - Troubleshoot: operating/troubleshoot.md
       - Repair: operating/repair.md
       - operating/disks.md
       - Second site: operating/sites.md
-      - Shard: operating/shard.md
+      - Shard and recover a group: operating/shard.md
       - operating/zookeeper.md
   - Reference:
       - Python: reference/python.md
