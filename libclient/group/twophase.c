@@ -140,7 +140,6 @@ static bool needs_sessions(const struct wire_request *request)
  * the coordinator may know better than the client which cell stores a name. */
 void twophase_call_add_sessions(struct call *c)
 {
-    static_assert((int)GROUP_CELLS_MAX <= (int)GROUP_CELLS_MAX, "one session per cell");
     struct wire_partner *partners = c->engine->group->txn_sessions;
     uint32_t count = 0;
     if (c->session == NULL || !(deletion_may_end_locks(c) || needs_sessions(&c->request))) {

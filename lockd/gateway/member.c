@@ -8,7 +8,7 @@
 
 static_assert((int)WIRE_ADDRESS_MAX == (int)PAXOS_ADDRESS_MAX - 1,
               "paxos/ accepts what the parser accepts");
-static_assert((paxos_id)WIRE_REPLICA_MAX == WIRE_REPLICA_MAX, "the same for ids");
+static_assert((paxos_id)WIRE_REPLICA_MAX == WIRE_REPLICA_MAX, "paxos/ accepts every id");
 
 /* A piece has up to PAXOS_PART_BYTES beyond its first row.  ROW_MAX is the content of the
  * largest file, and far more than the other fields of a row need. */
