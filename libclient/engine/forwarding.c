@@ -270,7 +270,7 @@ enum forwarding_step forwarding_at_follower(struct engine *e, uint64_t now_ms,
     if (f->way == WAY_RELAYED) {
         return FORWARDING_ASK;
     }
-    /* If the client has lost this master at an endpoint of its own, the master is probably dead. */
+    /* If a direct connection to this master worked and then failed, it is probably dead. */
     const struct endpoint *lost = endpoints_find_lost(&e->endpoints, status->master);
     if (!names_master || (lost != NULL && !has_heard_master(e, status, lost->failed_ms))) {
         return FORWARDING_WAIT;

@@ -47,7 +47,7 @@ void origin_print(const struct origin *origin, struct wire_buffer *out);
  * the line.  False: the line isn't an origin. */
 bool origin_parse(struct bytes line, uint8_t *scratch, struct origin *ret_origin);
 
-/* Does a member of the cell send this origin, to this replica? */
+/* True if the sender is another member with the recorded store, and addresses this replica. */
 bool origin_is_from_member(const struct origin *origin, paxos_id self,
                            const struct paxos_members *members);
 

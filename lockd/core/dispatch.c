@@ -2,7 +2,6 @@
  *
  * dispatch.c -- passes each request to the module that serves it.
  */
-
 #include "lockd/core/access/operators.h"
 #include "lockd/core/base/names.h"
 #include "lockd/core/cache/caches.h"

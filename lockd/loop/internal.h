@@ -186,7 +186,7 @@ void loop_on_packet(void *context, uint64_t now_ms, uint64_t client,
 void loop_send_packets(struct loop *l, const struct zookeeper_output *out);
 void loop_forget_words(struct loop *l, uint64_t client); /* Its connection has ended. */
 
-/* Call loop_poll_for() with each batch that goes to the writer. */
+/* loop_poll_for() busy-polls briefly after a lone small write.  Pass it every batch. */
 void loop_poll_init(struct loop *l);
 void loop_poll_for(struct loop *l, const struct store_batch *batch);
 

@@ -132,7 +132,7 @@ struct wire_field {
     struct wire_location count;     /* LIST: the number of its elements. */
     /* LIST: no further element is printed once the message is longer than this; 0: no limit. */
     uint32_t cut_at_bytes;
-    bool reports_cut;               /* BOOL: also printed as true if a list above it was cut. */
+    bool reports_cut;               /* BOOL: print true if an earlier list was truncated. */
     const char *constant;           /* CONSTANT. */
     const struct wire_codec *codec; /* CUSTOM. */
     struct wire_location text;      /* CUSTOM: a string view that is part of the value. */

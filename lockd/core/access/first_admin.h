@@ -7,7 +7,7 @@
 
 #include "lockd/core/service.h"
 
-/* What all founders must have in common; 0: the cell is founded open. */
+/* A hash of `first_admin`, on which all founding replicas must agree; 0 if it is unset. */
 uint64_t first_admin_terms(const struct service_config *config);
 
 /* Sets `awaits_lists`.  Call it at the start, and while that is set, after each entry. */

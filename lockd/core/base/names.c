@@ -15,7 +15,7 @@ static bool is_this_cell(const struct service *s, struct bytes word)
     static const char local[] = "local";
     return bytes_equal(word, bytes_of(local, sizeof local - 1)) ||
            bytes_equal(word, bytes_of(s->config.cell, strlen(s->config.cell))) ||
-           (s->in_group && hook_is_alias(s, word));
+           hook_is_alias(s, word);
 }
 
 /* The name of a numbered node may end with a slash, before its number. */
@@ -61,10 +61,16 @@ bool guard_path(const struct service *s, const struct lease_guard *named,
                 struct lease_guard *ret_guard)
 {
     *ret_guard = *named;
-    return named->path.data == NULL ||
-           (name_path(s, named->path, /* prefix= */ false, &ret_guard->path) &&
-            (ret_guard->path.data != NULL ||
-             (ret_guard->path.data = named->path.data) != NULL));
+    if (named->path.data == NULL) {
+        return true;
+    }
+    if (!name_path(s, named->path, /* prefix= */ false, &ret_guard->path)) {
+        return false;
+    }
+    if (ret_guard->path.data == NULL) {
+        ret_guard->path.data = named->path.data; /* The root.  NULL would mean "no guard". */
+    }
+    return true;
 }
 
 struct bytes name_of_path(struct service *s, struct bytes path)

@@ -54,8 +54,8 @@ struct commands {
 
 enum { CHANGED_MAX = 1024 * 1024 }; /* A command of this weight fills an entry. */
 
-/* A short command can create or delete many directories or claims.  Each costs a row, and an event
- * with its path. */
+/* Estimates the bytes that a command changes besides its own node.  It can create or delete many
+ * directories or claims, and each costs a row and an event with its path. */
 static uint64_t parents_bytes(const struct service *s, const struct lease_command *command)
 {
     enum { DIRECTORY_BYTES = 256 };

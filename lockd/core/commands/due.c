@@ -85,7 +85,7 @@ static uint64_t due_at_ms(const struct service *s)
     return at_ms < hook_ms ? at_ms : hook_ms;
 }
 
-/* Sessions are judged as of this time. */
+/* All input up to this time has been read, so deadlines are compared with it. */
 static uint64_t judged_ms(const struct service *s)
 {
     return s->heard_ms < s->now_ms ? s->heard_ms : s->now_ms;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * due.h -- the commands that the master proposes by itself, when their time has come.
+ * due.h -- the commands that the master proposes by itself, such as a session's expiry.
  */
 #ifndef LOCKD_CORE_COMMANDS_DUE_H
 #define LOCKD_CORE_COMMANDS_DUE_H

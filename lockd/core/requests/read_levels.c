@@ -72,8 +72,7 @@ struct level_read {
 /* A lease counts from a heartbeat.  One that was sent before the pause no longer counts. */
 bool levels_have_lease(const struct service *s, uint64_t now_ms)
 {
-    const uint64_t paused_ms = s->paused_ms;
-    return (paused_ms == 0 || now_ms - paused_ms >= s->config.paxos.lease_ms) &&
+    return (s->paused_ms == 0 || now_ms - s->paused_ms >= s->config.paxos.lease_ms) &&
            paxos_lease_valid(s->paxos, now_ms);
 }
 

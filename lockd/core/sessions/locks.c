@@ -172,7 +172,7 @@ static void report_delay(struct service *s, struct service_reply *reply)
 {
     enum { CLAIMS_CHECKED = 16 };
     if (lease_closed_ms(s->state) != 0) {
-        /* The delay of all locks after a restore has no holder. */
+        /* A restore closes all locks for a while, so there is no failed holder to report. */
         reply->left_ms = locks_closed_ms(s, s->now_ms);
         return;
     }

@@ -197,7 +197,8 @@ static void try_to_decide(struct service *s, struct coordinated_txn *txn)
         return;
     }
     struct twophase_decision decision = {.rc = LEASE_PAUSED};
-    /* Other cells rely on this limit (twophase_voting_over()), and the tick may be late. */
+    /* Never commit after TWOPHASE_VOTE_MS, even if the timer fires late.  Participants rely on that
+     * deadline; see twophase_voting_over(). */
     if (!is_aborting(txn) && s->now_ms - txn->since_ms < TWOPHASE_VOTE_MS) {
         join_votes(s, txn, &decision);
     }
