@@ -196,8 +196,8 @@ class Build:
                 del command[command.index(option):command.index(option) + 2]
         first = next(at for at, word in enumerate(command) if word.startswith("-I"))
         command[first:first] = [f"-I{overlay}", *options]
-        done = subprocess.run([*command, "-w"], cwd=self.folder, capture_output=True, text=True,
-                              check=False)
+        command += ["-Wno-error", "-Werror=implicit-function-declaration"]
+        done = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False)
         if done.returncode != 0:
             raise Broken(f"{source} doesn't compile:\n{done.stderr}")
         return target
