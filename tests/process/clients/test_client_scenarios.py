@@ -11,6 +11,7 @@ from __future__ import annotations
 import base64
 import itertools
 import socket
+import threading
 import time
 
 from harness import protection
@@ -189,10 +190,18 @@ scenario("a cell that falls silent during a short wait isn't reported as a busy 
 def _(t):
     ask = t.connect(timeout_ms=SHORT_TIMEOUT_MS)
     t.put(ask).result()
-    pause = t.frozen(ask)
-    t.uplink.on_large = pause.__enter__
-    write = t.put(ask, size=5000)
-    wait_for("the request", lambda: t.uplink.on_large is None)
+    pause, is_paused = t.frozen(ask), threading.Event()
+    with t.cell.client() as client:
+        # A client that is paused any earlier may not have sent its whole request.
+        def pause_once_written():
+            if not is_paused.is_set() and client.read(
+                    "node.stat", name=f"/ls/local/{t.name}")["stat"]["size"] == 5000:
+                pause.__enter__()
+                is_paused.set()
+
+        t.uplink.on_reply = pause_once_written
+        write = t.put(ask, size=5000)
+        wait_for("the reply", is_paused.is_set)
     time.sleep(SHORT_TIMEOUT_MS / 1000 + 0.5)
     pause.__exit__(None, None, None)
     write.result()

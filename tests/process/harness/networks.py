@@ -28,7 +28,7 @@ class Uplink(contextlib.AbstractContextManager):
         self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
         self.bytes_per_s = 0.0  # Toward the cell; 0: no limit.
         self.delay_s = 0.0  # Before each piece toward the cell.
-        self.on_large: Callable[[], object] | None = None  # Runs once, before a large request.
+        self.on_reply: Callable[[], object] = lambda: None  # Before each piece toward the client.
         self.state = "up"
         self.sockets: list[socket.socket] = []
         self.lost: set[socket.socket] = set()
@@ -82,9 +82,8 @@ class Uplink(contextlib.AbstractContextManager):
     def _copy(self, source: socket.socket, sink: socket.socket, is_up: bool) -> None:
         with contextlib.suppress(OSError):
             while (data := source.recv(PIECE)) and source not in self.lost:
-                if is_up and len(data) == PIECE and self.on_large:
-                    action, self.on_large = self.on_large, None
-                    action()
+                if not is_up:
+                    self.on_reply()
                 time.sleep(self.delay_s if is_up else 0)
                 sink.sendall(data)
                 if is_up and self.bytes_per_s:
