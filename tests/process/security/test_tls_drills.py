@@ -109,8 +109,9 @@ def _():
             for event in ("peer.ended", "peer.disconnected"):
                 wait_for(event, lambda: re.search(f"{event} .* was revoked", replica.log()))
         assert revoked.terminate() == 0
-        revoked.start()
+        # The hand-over can't arrive, so only the closed port ends the drill's long master lease.
         master = drill.cell.master()
+        revoked.start()
         wait_for("the refusal", lambda: "its certificate was revoked" in master.log())
         ok(drill.shell("lockctl put motd x"))
         assert revoked.status()["revision"] < master.status()["revision"]
