@@ -67,11 +67,11 @@ resolve_lib = static_library('resolve', 'shared/address/resolve.c', include_dire
 
 # TLS for both sides of a connection; the daemon and the tools use it, too.
 tls_lib = static_library('tls',
-  'shared/tls/chain.c', 'shared/tls/context.c', 'shared/tls/credential.c', 'shared/tls/files.c',
-  'shared/tls/flaws.c', 'shared/tls/groups.c', 'shared/tls/lists.c', 'shared/tls/memory.c',
-  'shared/tls/names.c', 'shared/tls/secret.c', 'shared/tls/source.c', 'shared/tls/stream.c',
-  'shared/tls/subject.c', 'shared/tls/tickets.c', 'shared/tls/verdict.c', 'shared/tls/vouched.c',
-  'shared/tls/why.c',
+  'shared/tls/chain.c', 'shared/tls/context.c', 'shared/tls/credential.c', 'shared/tls/crl.c',
+  'shared/tls/files.c', 'shared/tls/flaws.c', 'shared/tls/groups.c', 'shared/tls/history.c',
+  'shared/tls/lists.c', 'shared/tls/memory.c', 'shared/tls/names.c', 'shared/tls/secret.c',
+  'shared/tls/source.c', 'shared/tls/stream.c', 'shared/tls/subject.c', 'shared/tls/tickets.c',
+  'shared/tls/verdict.c', 'shared/tls/vouched.c', 'shared/tls/why.c',
   include_directories: root, dependencies: openssl, pic: true, gnu_symbol_visibility: 'hidden')
 
 # What acts, and the library as it is installed: all of it in one, but no symbol

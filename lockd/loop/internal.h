@@ -108,8 +108,6 @@ struct loop {
     bool logged_voters_key; /* That this read replica has one. */
     struct timespec config_changed; /* When the configuration file changed, as last seen. */
     bool has_moved_trust;           /* That file names other CAs or lists than those in use. */
-    /* For each CA, the newest revocation list that has been in use. */
-    struct wire_revocation_list newest_lists[GATEWAY_REVOCATION_LISTS_MAX];
     struct routes *map_routes;              /* NULL: it has read no other cell's map. */
     struct steward *steward;                /* NULL: the cell is in no group. */
     struct routes *steward_routes;          /* NULL: the steward calls no other cell. */

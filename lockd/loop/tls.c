@@ -79,7 +79,7 @@ static void update_needs(struct loop *l)
     }
 }
 
-static void remember(const struct tls_source *c)
+static void remember(struct tls_source *c)
 {
     if (c != NULL && !tls_source_remember(c)) {
         trace_event(TRACE_WARN, "tls.warning",
@@ -229,9 +229,9 @@ static struct tls_source *open_for_port(const struct config *config, uint32_t at
     const struct config_listener *port = &config->listeners[at];
     const struct tls_needs needs =
         needs_of_port(config, at, announced_address(port), /* to_other_cells= */ false);
-    char memory[64];
-    snprintf(memory, sizeof memory, "tls-port-%u.pem", at + 1);
-    return certificates_open(&port->tls, &needs, config->data_dir, memory, ret_error);
+    char name[32];
+    snprintf(name, sizeof name, "port-%u", at + 1);
+    return certificates_open(&port->tls, &needs, config->data_dir, name, ret_error);
 }
 
 static struct tls_source *open_for_peers(const struct config *config,
@@ -239,8 +239,7 @@ static struct tls_source *open_for_peers(const struct config *config,
 {
     struct tls_needs needs = {.as_server = true, .as_client = true};
     certificates_uri(config->cell, config->replica, needs.uri);
-    return certificates_open(&config->peer_tls, &needs, config->data_dir, "tls-peers.pem",
-                             ret_error);
+    return certificates_open(&config->peer_tls, &needs, config->data_dir, "peers", ret_error);
 }
 
 static bool open_for_cells(const struct config *config, struct loop_files *files,
@@ -256,7 +255,7 @@ static bool open_for_cells(const struct config *config, struct loop_files *files
     }
     files->other_cells = cells->tls.on
                              ? certificates_open(&cells->tls, &needs, config->data_dir,
-                                                 "tls-cells.pem", ret_error)
+                                                 "cells", ret_error)
                              : NULL;
     return !cells->tls.on || files->other_cells != NULL;
 }
@@ -268,7 +267,7 @@ static bool open_for_http(const struct config *config, struct loop_files *files,
     static const struct tls_needs needs = {.as_server = true};
     const struct config_tls *tls = &config->http.tls;
     files->http = tls->on
-                      ? certificates_open(tls, &needs, config->data_dir, "tls-http.pem", ret_error)
+                      ? certificates_open(tls, &needs, config->data_dir, "http", ret_error)
                       : NULL;
     return !tls->on || files->http != NULL;
 }
@@ -299,7 +298,7 @@ void loop_watch_certificates(struct loop *l)
     l->certificates_timer.data = l;
     ev_timer_start(l->ev, &l->certificates_timer);
     for (uint32_t i = 0; i < CONFIG_LISTENERS_MAX; i++) {
-        const struct tls_source *certificates = l->files->ports[i];
+        struct tls_source *certificates = l->files->ports[i];
         remember(certificates);
         if (certificates != NULL) {
             clients_revoke(l->clients, i, tls_context_share(tls_source_context(certificates)));

@@ -156,31 +156,6 @@ static void add_restart(struct warning_list *list, struct loop *l)
     }
 }
 
-/* Compares the revocation lists with the newest ones that this replica has used.  `health` only
- * compares replicas with each other, which shows nothing if all were given the same old list. */
-static void add_undone_revocations(struct warning_list *list, struct loop *l)
-{
-    struct wire_revocation_list used[GATEWAY_REVOCATION_LISTS_MAX] = {{.ca = 0}};
-    const uint32_t count = loop_list_revocation_lists(l, used);
-    bool is_undone = false;
-    for (struct wire_revocation_list *u = used; u < used + count; u++) {
-        for (size_t i = 0; i < GATEWAY_REVOCATION_LISTS_MAX; i++) {
-            const struct wire_revocation_list *newest = &l->newest_lists[i];
-            if (newest->ca == u->ca && newest->issued_ms >= u->issued_ms &&
-                newest->entries > u->entries) {
-                *u = *newest;
-                is_undone = true;
-            }
-        }
-    }
-    memcpy(l->newest_lists, used, sizeof used);
-    if (is_undone) {
-        add(list, "its revocation list was replaced by an older one, so it admits certificates "
-                  "that were revoked; deliver the current crl.pem, or restart the replica to "
-                  "keep the older list");
-    }
-}
-
 static void add_audit(struct warning_list *list, const struct loop *l)
 {
     char problem[AUDIT_PROBLEM_MAX];
@@ -218,7 +193,6 @@ void loop_update_warnings(struct loop *l)
     }
     add_peers(list, l);
     add_restart(list, l);
-    add_undone_revocations(list, l);
     add_role(list, l);
     add_read_only_voters(list, l);
     add_certificates(list, l->files->other_cells, /* address= */ NULL, "other cells");

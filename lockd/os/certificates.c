@@ -32,16 +32,18 @@ void certificates_uri(const char *cell, paxos_id replica, char ret_uri[CERTIFICA
 
 struct tls_source *certificates_open(const struct config_tls *config,
                                      const struct tls_needs *needs, const char *data_dir,
-                                     const char *memory, char ret_error[CONFIG_ERROR_MAX])
+                                     const char *name, char ret_error[CONFIG_ERROR_MAX])
 {
     static_assert((int)TLS_ERROR_MAX <= (int)CONFIG_ERROR_MAX, "it has room");
-    char path[PATH_MAX];
-    snprintf(path, sizeof path, "%s/%s", data_dir, memory);
+    char memory[PATH_MAX], history[PATH_MAX];
+    snprintf(memory, sizeof memory, "%s/tls-%s.pem", data_dir, name);
+    snprintf(history, sizeof history, "%s/tls-%s-history.pem", data_dir, name);
     const struct tls_files files = {.cert = config->cert,
                                     .key = config->key,
                                     .ca = config->ca,
                                     .crl = config->crl,
-                                    .memory = path};
+                                    .memory = memory,
+                                    .history = history};
     return tls_source_open(&files, needs, ret_error);
 }
 

@@ -14,11 +14,11 @@ enum {
     CERTIFICATES_WARNINGS = TLS_PROBLEMS + 4, /* Kinds of them: problems, and then expiries. */
 };
 
-/* `memory` is the name of a file in `data_dir` for tls_source_remember().  NULL: `ret_error`
- * has the reason. */
+/* `name` is a part of the names of the files in `data_dir` that tls_source_remember() writes.
+ * NULL: `ret_error` has the reason. */
 struct tls_source *certificates_open(const struct config_tls *config,
                                      const struct tls_needs *needs, const char *data_dir,
-                                     const char *memory, char ret_error[CONFIG_ERROR_MAX]);
+                                     const char *name, char ret_error[CONFIG_ERROR_MAX]);
 
 /* Large files are loaded on a thread: a list of 100,000 certificates would stall the loop for
  * about as long as the master's lease lasts. */

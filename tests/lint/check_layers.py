@@ -223,7 +223,8 @@ TABLE = (
      ["tools/lockctl/*", "libclient/lockd.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h", "pthread.h"})),
     ("tools/lockctl/commands/cert/*",  # Makes certificates; reads no socket.
-     ["tools/lockctl/*", "libclient/shared/tls/secret.h", "libclient/shared/tls/tls.h"],
+     ["tools/lockctl/*", "libclient/shared/tls/crl.h", "libclient/shared/tls/secret.h",
+      "libclient/shared/tls/tls.h"],
      Except({"ev.h", "sqlite3.h", "jansson.h", "xxhash.h", "pthread.h", "sys/socket.h"})),
     ("tools/lockctl/commands/setup/*",  # Parses addresses; reads no socket.
      ["tools/lockctl/*", "libclient/shared/tls/tls.h"],

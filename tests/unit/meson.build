@@ -116,6 +116,7 @@ foreach unit : [['libclient/shared/tls', 'tls', tls_lib],
                 ['libclient/shared/tls', 'lists', tls_lib],
                 ['libclient/shared/tls', 'openssl', tls_lib],
                 ['libclient/shared/tls', 'renewal', tls_lib],
+                ['libclient/shared/tls', 'history', tls_lib],
                 ['libclient/shared/tls', 'secret', shell_lib],
                 ['lockd/clients', 'conn_tls', shell_lib],
                 ['lockd/os', 'handshake_thread', shell_lib]]

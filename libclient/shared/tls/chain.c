@@ -81,7 +81,7 @@ bool tls_has_issued(const X509 *ca, X509 *certificate)
            X509_verify(certificate, X509_get0_pubkey(ca)) == 1;
 }
 
-static bool has_ca(STACK_OF(X509) * certificates, const X509 *ca)
+bool tls_has_ca(STACK_OF(X509) * certificates, const X509 *ca)
 {
     bool found = false;
     for (int i = 0; i < sk_X509_num(certificates) && !found; i++) {
@@ -136,7 +136,7 @@ static X509 *find_issuer(const struct tls_context *c, X509 *certificate)
     for (size_t source = 0; source < 2 && !tls_is_root(certificate); source++) {
         for (int i = 0; i < sk_X509_num(sources[source]); i++) {
             X509 *each = sk_X509_value(sources[source], i);
-            if (tls_has_issued(each, certificate) && !has_ca(c->chain, each) &&
+            if (tls_has_issued(each, certificate) && !tls_has_ca(c->chain, each) &&
                 is_better_link(c, each, best)) {
                 best = each;
             }
@@ -156,7 +156,7 @@ static bool send_intermediates(struct tls_context *c)
         if (!tls_is_root(ca)) {
             tls_term_note(&c->expiry.intermediate, tls_term_of(ca));
             /* A CA that is too weak to send may still be trusted directly. */
-            good = SSL_CTX_add1_chain_cert(c->ssl, ca) == 1 || has_ca(c->cas, ca);
+            good = SSL_CTX_add1_chain_cert(c->ssl, ca) == 1 || tls_has_ca(c->cas, ca);
         }
     }
     for (int i = 0; i < sk_X509_num(c->bundle) && good; i++) {

@@ -74,9 +74,10 @@ static bool set_options(SSL_CTX *ssl)
 }
 
 static bool load_own(struct tls_context *c, const struct tls_files *files,
-                     const struct tls_context *from, char ret_error[TLS_ERROR_MAX])
+                     const struct tls_loading *how, char ret_error[TLS_ERROR_MAX])
 {
-    if (from != NULL) {
+    if ((how->keep & TLS_KEEP_OWN) != 0) {
+        const struct tls_context *from = how->current;
         c->key = from->key != NULL && EVP_PKEY_up_ref(from->key) == 1 ? from->key : NULL;
         /* The chain may have intermediate CAs that only the earlier file `ca` had. */
         const int flags = X509_ADD_FLAG_UP_REF | X509_ADD_FLAG_NO_DUP;
@@ -91,9 +92,12 @@ static bool load_own(struct tls_context *c, const struct tls_files *files,
     return c->key != NULL || !is_given(files->key);
 }
 
-static bool load_cas(struct tls_context *c, const char *path, char ret_error[TLS_ERROR_MAX])
+static bool load_cas(struct tls_context *c, const char *path, const struct tls_loading *how,
+                     char ret_error[TLS_ERROR_MAX])
 {
-    if (!tls_read_certificates(path, /* own= */ false, c->cas, ret_error)) {
+    if ((how->keep & TLS_KEEP_CAS) != 0
+            ? X509_add_certs(c->cas, how->current->cas, X509_ADD_FLAG_UP_REF) != 1
+            : !tls_read_certificates(path, /* own= */ false, c->cas, ret_error)) {
         return false;
     }
     c->expiry.ca = tls_term_of_cas(c->cas);
@@ -109,12 +113,14 @@ static bool load_cas(struct tls_context *c, const char *path, char ret_error[TLS
 }
 
 static bool load_lists(struct tls_context *c, const struct tls_files *files,
-                       STACK_OF(X509_CRL) * earlier, char ret_error[TLS_ERROR_MAX])
+                       const struct tls_loading *how, char ret_error[TLS_ERROR_MAX])
 {
     STACK_OF(X509_CRL) *crls = sk_X509_CRL_new_null();
     bool forged = false;
-    if (crls != NULL && tls_read_lists(files->crl, crls, ret_error)) {
-        c->lists = tls_lists_new(c, crls, earlier, &forged);
+    if ((how->keep & TLS_KEEP_LISTS) != 0) {
+        c->lists = tls_lists_new(c, how->earlier, /* earlier= */ NULL, &forged);
+    } else if (crls != NULL && tls_read_lists(files->crl, crls, ret_error)) {
+        c->lists = tls_lists_new(c, crls, how->earlier, &forged);
     }
     sk_X509_CRL_pop_free(crls, X509_CRL_free);
     c->expiry.crl = tls_lists_term(c->lists);
@@ -136,10 +142,10 @@ static bool load(struct tls_context *c, const struct tls_files *files,
     SSL_CTX_set_verify(
         c->ssl, c->has_ca ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE,
         on_verified);
-    return load_own(c, files, how->own_from, ret_error) &&
-           (!c->has_ca || load_cas(c, files->ca, ret_error)) &&
+    return load_own(c, files, how, ret_error) &&
+           (!c->has_ca || load_cas(c, files->ca, how, ret_error)) &&
            (!is_given(files->cert) || tls_use_chain(c, files, ret_error)) &&
-           (!is_given(files->crl) || load_lists(c, files, how->earlier, ret_error));
+           (!is_given(files->crl) || load_lists(c, files, how, ret_error));
 }
 
 struct tls_context *tls_context_load(const struct tls_files *files,

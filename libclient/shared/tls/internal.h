@@ -4,11 +4,13 @@
  *
  *     files.c    reads files
  *     chain.c    the own certificate and the CAs above it
- *     lists.c    revocation lists
+ *     crl.c      the entries of one revocation list
+ *     lists.c    all revocation lists together
  *     context.c  all these together, for connections
  *     flaws.c    whether others will accept the own certificate
  *     source.c   loads a context again when files change
  *     memory.c   what a source keeps across a restart
+ *     history.c  notices undone revocations, and dropped CAs that return
  *     stream.c   one connection
  *     tickets.c  resumed sessions
  *     verdict.c  judges a certificate outside a handshake
@@ -90,6 +92,7 @@ bool tls_use_chain(struct tls_context *c, const struct tls_files *files,
 bool tls_is_root(X509 *certificate);
 /* Whether two certificates have the same name and key. */
 bool tls_is_same_ca(const X509 *one, const X509 *other);
+bool tls_has_ca(STACK_OF(X509) * certificates, const X509 *ca);
 bool tls_has_issued(const X509 *ca, X509 *certificate);
 
 struct tls_term tls_term_between(const ASN1_TIME *from, const ASN1_TIME *until);
@@ -116,6 +119,12 @@ bool tls_lists_revoke(const struct tls_lists *l, X509 *certificate, STACK_OF(X50
 
 /* Whether some CA above the first certificate of a verified chain has a revocation list. */
 bool tls_lists_cover(const struct tls_lists *l, STACK_OF(X509) * chain);
+/* Whether a trusted CA, or a CA above it, has one. */
+bool tls_lists_cover_ca(const struct tls_lists *l, const X509 *ca);
+
+/* Whether `crl` revokes a certificate that the lists of its CA admit, and that may not have
+ * expired. */
+bool tls_lists_lack(const struct tls_lists *l, X509_CRL *crl);
 
 /* Returns a trusted CA that no list covers, or NULL. */
 X509 *tls_lists_unlisted(const struct tls_lists *l);
@@ -131,10 +140,12 @@ STACK_OF(X509_CRL) * tls_lists_all(const struct tls_lists *l);
 
 /* ---------------------------------------------------------------- context.c */
 
+enum { TLS_KEEP_OWN = 1 << 0, TLS_KEEP_CAS = 1 << 1, TLS_KEEP_LISTS = 1 << 2 };
+
 struct tls_loading {
     bool mutual;
-    /* Take the certificate and key from this context; NULL: from the files. */
-    const struct tls_context *own_from;
+    unsigned keep; /* The parts that come from `current` and `earlier`, and not from the files. */
+    const struct tls_context *current;
     STACK_OF(X509_CRL) * earlier; /* Lists that were in use; may be NULL. */
 };
 
@@ -181,6 +192,29 @@ void tls_describe_flaws(const struct tls_context *c, struct tls_flaws flaws,
                         const struct tls_files *files, const struct tls_needs *needs,
                         char ret_text[TLS_ERROR_MAX]);
 
+/* ---------------------------------------------------------------- history.c */
+
+struct tls_history;
+
+/* The next three functions return a new history, or NULL if out of memory. */
+
+/* A missing or damaged file gives a history with the items that can be read. */
+struct tls_history *tls_history_read(const char *path);
+/* The history after `c` has replaced a context with the lists `earlier`. */
+struct tls_history *tls_history_next(const struct tls_history *before,
+                                     STACK_OF(X509_CRL) * earlier, const struct tls_context *c);
+/* The history without the causes of its warnings. */
+struct tls_history *tls_history_accept(const struct tls_history *before);
+
+struct tls_history *tls_history_share(struct tls_history *h); /* Takes NULL. */
+void tls_history_release(struct tls_history *h);              /* Takes NULL. */
+
+/* Returns false, with errno set, on failure. */
+bool tls_history_write(const struct tls_history *h, const char *path);
+/* Describes the problem of this kind, if there is one.  `path` is the history's file. */
+void tls_history_warn(const struct tls_history *h, enum tls_problem kind, const char *path,
+                      char ret_text[TLS_ERROR_MAX]);
+
 /* ---------------------------------------------------------------- tickets.c */
 
 /* Lets accepting streams issue tickets, and connecting streams keep them.  Returns false if out
@@ -196,8 +230,10 @@ void tls_forget_chains(struct tls_context *context);
 
 /* ------------------------------------------------------------------- others */
 
-/* memory.c: writes the chain and the lists to a PEM file, unless the file already has that
- * content.  Returns false, with errno set, on failure. */
+/* memory.c: writes the content of a memory BIO to a file, unless the file already has that
+ * content.  This function and the next return false, with errno set, on failure. */
+bool tls_save(const char *path, BIO *content);
+/* memory.c: saves the chain and the lists as a PEM file. */
 bool tls_write_memory(const char *path, STACK_OF(X509) * chain, const struct tls_lists *lists);
 
 /* stream.c: returns the method by which OpenSSL reads and writes a stream, or NULL if out of

@@ -16,6 +16,8 @@
  */
 #include "libclient/shared/tls/internal.h"
 
+#include "libclient/shared/tls/crl.h"
+
 #include <stdlib.h>
 
 enum { CARRIED_MAX = 64 };
@@ -90,11 +92,9 @@ static bool is_named(const struct tls_lists *l, X509 *certificate, const X509 *i
     bool named = false;
     for (size_t i = 0; i < l->count && !named; i++) {
         const struct revocation_list *list = &l->lists[i];
-        X509_REVOKED *entry = NULL;
-        /* The lookup also compares the issuer's name, and returns 2 if the certificate is valid
-         * again.  A CA with a new key may list the certificates of its old key, or restart its
-         * serial numbers. */
-        named = X509_CRL_get0_by_cert(list->crl, &entry, certificate) == 1 &&
+        /* The lookup also compares the issuer's name.  A CA with a new key may list the
+         * certificates of its old key, or restart its serial numbers. */
+        named = tls_crl_names(list->crl, certificate) &&
                 (is_from_issuer(list, certificate, issuer) ||
                  (list->signer != NULL && issuer != NULL && !has_list(l, issuer)));
     }
@@ -187,26 +187,32 @@ static void add_known(struct tls_lists *l, STACK_OF(X509) * certificates, bool t
     }
 }
 
-/* Adds a revocation list, with a reference of its own.  Returns false if the list claims to be
- * from a known CA that hasn't signed it. */
+/* Describes a revocation list, which it borrows.  The caller frees `key_id`.  Returns false if the
+ * list claims to be from a known CA that hasn't signed it. */
+static bool identify(const struct tls_lists *l, X509_CRL *crl, struct revocation_list *ret_list)
+{
+    bool claims = false;
+    *ret_list = (struct revocation_list){
+        .crl = crl, .key_id = X509_CRL_get_ext_d2i(crl, NID_authority_key_identifier, NULL, NULL)};
+    for (size_t i = 0; i < l->known_count && ret_list->signer == NULL; i++) {
+        X509 *ca = l->known[i].x509;
+        ret_list->signer = is_from(ret_list, ca) ? ca : NULL;
+        claims |= may_be_from(ret_list, X509_get_subject_name(ca), X509_get0_subject_key_id(ca));
+    }
+    return ret_list->signer != NULL || !claims;
+}
+
+/* Adds a revocation list, with a reference of its own.  Returns what identify() does. */
 static bool add_list(struct tls_lists *l, X509_CRL *crl, bool carried)
 {
     struct revocation_list *list = &l->lists[l->count++];
-    bool claims = false;
     (void)X509_CRL_up_ref(crl);
     /* Sort the entries now.  Otherwise the first lookup would sort them while other threads
      * read them. */
     sk_X509_REVOKED_sort(X509_CRL_get_REVOKED(crl));
-    *list = (struct revocation_list){
-        .crl = crl,
-        .key_id = X509_CRL_get_ext_d2i(crl, NID_authority_key_identifier, NULL, NULL),
-        .carried = carried};
-    for (size_t i = 0; i < l->known_count && list->signer == NULL; i++) {
-        X509 *ca = l->known[i].x509;
-        list->signer = is_from(list, ca) ? ca : NULL;
-        claims |= may_be_from(list, X509_get_subject_name(ca), X509_get0_subject_key_id(ca));
-    }
-    return list->signer != NULL || !claims;
+    const bool is_genuine = identify(l, crl, list);
+    list->carried = carried;
+    return is_genuine;
 }
 
 static void drop_last(struct tls_lists *l)
@@ -325,14 +331,61 @@ bool tls_lists_revoke(const struct tls_lists *l, X509 *certificate, STACK_OF(X50
     return revoked;
 }
 
+bool tls_lists_cover_ca(const struct tls_lists *l, const X509 *ca)
+{
+    return l == NULL || is_covered_ca(l, ca);
+}
+
 bool tls_lists_cover(const struct tls_lists *l, STACK_OF(X509) * chain)
 {
     const int top = sk_X509_num(chain) - 1;
-    bool covered = l == NULL || is_covered_ca(l, sk_X509_value(chain, top));
+    bool covered = tls_lists_cover_ca(l, sk_X509_value(chain, top));
     for (int i = 1; i < top && !covered; i++) {
         covered = has_list(l, sk_X509_value(chain, i));
     }
     return covered;
+}
+
+/* The list of a dropped CA is carried over, but has no effect, and is never updated. */
+static bool is_current(const struct tls_lists *l, const struct revocation_list *list)
+{
+    return !list->carried || (list->signer != NULL && is_in_use(l, list->signer));
+}
+
+static bool has_entry(const struct tls_lists *l, const struct revocation_list *from,
+                      const ASN1_INTEGER *serial)
+{
+    bool found = false;
+    for (size_t i = 0; i < l->count && !found; i++) {
+        found = X509_CRL_get0_by_serial(l->lists[i].crl, /* ret= */ NULL, serial) != 0 &&
+                is_same_ca(&l->lists[i], from);
+    }
+    return found;
+}
+
+bool tls_lists_lack(const struct tls_lists *l, X509_CRL *crl)
+{
+    const STACK_OF(X509_REVOKED) *entries = X509_CRL_get_REVOKED(crl);
+    struct revocation_list other;
+    bool is_comparable = false, is_settled = false, lacks = false;
+    if (l == NULL || sk_X509_REVOKED_num(entries) <= 0) {
+        return false;
+    }
+    (void)identify(l, crl, &other);
+    for (const struct revocation_list *list = l->lists; list < l->lists + l->count; list++) {
+        if (is_current(l, list) && is_same_ca(list, &other)) {
+            is_comparable = true;
+            is_settled |= X509_CRL_match(list->crl, crl) == 0 ||
+                          tls_crl_may_be_pruned(list->crl, crl, list->signer);
+        }
+    }
+    const int count = is_comparable && !is_settled ? sk_X509_REVOKED_num(entries) : 0;
+    for (int i = 0; i < count && !lacks; i++) {
+        lacks = !has_entry(l, &other,
+                           X509_REVOKED_get0_serialNumber(sk_X509_REVOKED_value(entries, i)));
+    }
+    AUTHORITY_KEYID_free(other.key_id);
+    return lacks;
 }
 
 X509 *tls_lists_unlisted(const struct tls_lists *l)
@@ -438,8 +491,7 @@ void tls_context_note_lists(const struct tls_context *context, struct tls_list_v
     struct tls_list_versions own = {.count = 0};
     for (size_t i = 0; l != NULL && i < l->count; i++) {
         const struct revocation_list *list = &l->lists[i];
-        /* The list of a dropped CA is carried over, but has no effect, and is never updated. */
-        if (!list->carried || (list->signer != NULL && is_in_use(l, list->signer))) {
+        if (is_current(l, list)) {
             /* All lists of a context apply together, so a CA's newest one counts. */
             note_version(&own, version_of(list), /* keep_older= */ false);
         }

@@ -45,6 +45,13 @@ static bool replace(const char *path, const char *text, size_t size)
     return good;
 }
 
+bool tls_save(const char *path, BIO *content)
+{
+    char *text = NULL;
+    const size_t size = (size_t)BIO_get_mem_data(content, &text);
+    return has_content(path, text, size) || replace(path, text, size);
+}
+
 bool tls_write_memory(const char *path, STACK_OF(X509) * chain, const struct tls_lists *lists)
 {
     STACK_OF(X509_CRL) *crls = tls_lists_all(lists);
@@ -58,9 +65,7 @@ bool tls_write_memory(const char *path, STACK_OF(X509) * chain, const struct tls
     }
     sk_X509_CRL_pop_free(crls, X509_CRL_free);
     ERR_clear_error();
-    char *text = NULL;
-    const size_t size = good ? (size_t)BIO_get_mem_data(pem, &text) : 0;
-    good = good && (has_content(path, text, size) || replace(path, text, size));
+    good = good && tls_save(path, pem);
     BIO_free(pem);
     return good;
 }

@@ -2,19 +2,21 @@
  *
  * source.c -- certificates that are loaded again when their files change.
  *
- * The files are two pairs: the own certificate with its key, and the CAs with their lists.  If
- * only the first pair is bad, the second is used without it, so that a failed renewal delays no
- * revocation.
+ * The files have three parts: the own certificate with its key, the CAs, and their lists.  If one
+ * part is bad, the others are used without it, so that a mistake delays no revocation.
  */
 #include "libclient/shared/tls/internal.h"
 
+#include <errno.h>
+#include <openssl/err.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <time.h>
+#include <unistd.h>
 
-enum { CERT, KEY, CA, CRL, FILES, MEMORY = FILES, PATHS };
+enum { CERT, KEY, CA, CRL, FILES, MEMORY = FILES, HISTORY, PATHS };
 /* The range of pauses between attempts to load refused files.  Large files take long to
  * load. */
 enum { RETRY_S_MIN = 2, RETRY_S_MAX = 60 };
@@ -28,13 +30,14 @@ struct file_version {
 struct judged {
     struct tls_context *context; /* NULL if the files couldn't be loaded. */
     struct tls_flaws flaws;
+    unsigned kept; /* The parts that don't come from the files; see struct tls_loading. */
 };
 
 struct tls_source {
     char *paths[PATHS]; /* NULL: none. */
     struct tls_needs needs;
     struct judged current;
-    struct file_version used[FILES];  /* The files when the current CAs and lists were loaded. */
+    struct file_version used[FILES];  /* The files from which the current parts were loaded. */
     struct file_version tried[FILES]; /* The files as they were last loaded, or refused. */
     struct file_version seen[FILES];  /* The files as the last update saw them. */
     /* Why the changed files can't be used; "" if they are in use. */
@@ -45,12 +48,14 @@ struct tls_source {
      * certificate; 0 and NULL if there are none. */
     unsigned suspected;
     struct tls_context *remembered;
-    bool is_saved; /* The file `memory` has the current chain and lists. */
-    bool is_held;  /* See tls_source_follow(). */
+    struct tls_history *history; /* NULL: the source keeps none. */
+    bool has_history_file;       /* This source has written the file `history`. */
+    bool is_saved;               /* The files `memory` and `history` are up to date. */
+    bool is_held;                /* See tls_source_follow(). */
 };
 
 struct tls_load {
-    struct tls_source next; /* Borrows the paths, and has its own references to the contexts. */
+    struct tls_source next; /* Borrows the paths, and has its own references to all else. */
     bool changed;           /* False if this is a retry of the same files. */
 };
 
@@ -94,13 +99,14 @@ static STACK_OF(X509_CRL) * earlier_lists(const struct tls_source *s)
     return lists;
 }
 
-/* Loads the files and finds their flaws.  For `own_from`, see struct tls_loading. */
-static struct judged load(const struct tls_source *s, const struct tls_context *own_from,
-                          char ret_error[TLS_ERROR_MAX])
+/* Loads the files and finds their flaws.  For `keep`, see struct tls_loading. */
+static struct judged load(const struct tls_source *s, unsigned keep, char ret_error[TLS_ERROR_MAX])
 {
     const struct tls_files files = files_of(s);
-    const struct tls_loading how = {
-        .mutual = s->needs.uri[0] != '\0', .own_from = own_from, .earlier = earlier_lists(s)};
+    const struct tls_loading how = {.mutual = s->needs.uri[0] != '\0',
+                                    .keep = keep,
+                                    .current = s->current.context,
+                                    .earlier = earlier_lists(s)};
     snprintf(ret_error, TLS_ERROR_MAX, "out of memory");
     struct tls_context *c =
         how.earlier != NULL ? tls_context_load(&files, &how, ret_error) : NULL;
@@ -114,7 +120,7 @@ static struct judged load(const struct tls_source *s, const struct tls_context *
         tls_context_release(c);
         c = NULL;
     }
-    struct judged judged = {.context = c};
+    struct judged judged = {.context = c, .kept = keep};
     if (c != NULL) {
         judged.flaws = tls_find_flaws(c, &s->needs);
     }
@@ -126,12 +132,31 @@ static unsigned suspicious(struct tls_flaws flaws)
     return flaws.rooted ? 0 : flaws.bits & TLS_FLAWS_SUSPECTED;
 }
 
+/* Takes NULL, with which the history stays. */
+static void set_history(struct tls_source *s, struct tls_history *next)
+{
+    if (next != NULL) {
+        tls_history_release(s->history);
+        s->history = next;
+        s->is_saved = false;
+    }
+}
+
 static void use(struct tls_source *s, struct judged next)
 {
+    static const unsigned parts[FILES] = {
+        [CERT] = TLS_KEEP_OWN, [KEY] = TLS_KEEP_OWN, [CA] = TLS_KEEP_CAS, [CRL] = TLS_KEEP_LISTS};
+    if (s->history != NULL && next.context != NULL) {
+        STACK_OF(X509_CRL) *earlier = earlier_lists(s);
+        set_history(s, tls_history_next(s->history, earlier, next.context));
+        sk_X509_CRL_pop_free(earlier, X509_CRL_free);
+    }
     tls_context_release(s->current.context);
     s->current = next;
     s->is_saved = false;
-    memcpy(s->used, s->tried, sizeof s->used);
+    for (size_t i = 0; i < FILES; i++) {
+        s->used[i] = (next.kept & parts[i]) == 0 ? s->tried[i] : s->used[i];
+    }
     s->suspected &= suspicious(next.flaws);
     if (s->suspected == 0) {
         tls_context_release(s->remembered);
@@ -180,20 +205,55 @@ static unsigned new_flaws(const struct tls_source *s, struct judged next)
     return ((next.flaws.bits & ~(unsigned)TLS_FLAWS_SUSPECTED) | suspicious(next.flaws)) & ~had;
 }
 
-/* Switches to changed CAs and lists, with the current certificate, unless they would get that
- * certificate refused. */
-static void try_cas(struct tls_source *s)
+/* Whether the file has changed since its part of the current context was loaded. */
+static bool is_pending(const struct tls_source *s, size_t file)
 {
-    const unsigned harmless = TLS_FLAW_REVOKED | TLS_FLAW_LOST | TLS_FLAWS_SUSPECTED;
-    char error[TLS_ERROR_MAX];
-    if (memcmp(&s->used[CA], &s->tried[CA], (FILES - CA) * sizeof s->used[0]) == 0) {
-        return;
+    return memcmp(&s->used[file], &s->tried[file], sizeof s->used[file]) != 0;
+}
+
+/* Whether `next` revokes more than `current`, drops a CA, or has a different certificate. */
+static bool is_urgent(const struct tls_context *next, const struct tls_context *current)
+{
+    STACK_OF(X509_CRL) *lists = tls_lists_all(next->lists);
+    bool urgent = tls_context_lacks_a_ca(next, current) ||
+                  (sk_X509_num(next->chain) > 0 &&
+                   X509_cmp(sk_X509_value(next->chain, 0), sk_X509_value(current->chain, 0)) != 0);
+    for (int i = 0; !urgent && i < sk_X509_CRL_num(lists); i++) {
+        urgent = tls_lists_lack(current->lists, sk_X509_CRL_value(lists, i));
     }
-    const struct judged next = load(s, s->current.context, error);
-    if (next.context != NULL && (new_flaws(s, next) & ~harmless) == 0) {
+    sk_X509_CRL_pop_free(lists, X509_CRL_free);
+    ERR_clear_error();
+    return urgent;
+}
+
+/* Keeps some parts, and switches to the files of the others, unless that would get this side's
+ * certificate refused.  CAs and lists belong together, so they are separated only if that is
+ * urgent. */
+static void try_without(struct tls_source *s, unsigned keep)
+{
+    const unsigned harmless =
+        TLS_FLAW_LOST | ((keep & TLS_KEEP_OWN) != 0 ? TLS_FLAW_REVOKED | TLS_FLAWS_SUSPECTED : 0);
+    char error[TLS_ERROR_MAX];
+    const struct judged next = load(s, keep, error);
+    if (next.context != NULL && (new_flaws(s, next) & ~harmless) == 0 &&
+        (keep == TLS_KEEP_OWN || is_urgent(next.context, s->current.context))) {
         use(s, next);
     } else {
         tls_context_release(next.context);
+    }
+}
+
+/* Uses what is good in the files, if the CAs or the lists have been refused. */
+static void try_parts(struct tls_source *s)
+{
+    if (is_pending(s, CA) && is_pending(s, CRL) && !s->is_held) {
+        try_without(s, TLS_KEEP_OWN | TLS_KEEP_LISTS);
+    }
+    if (is_pending(s, CA) && is_pending(s, CRL)) {
+        try_without(s, TLS_KEEP_OWN | TLS_KEEP_CAS);
+    }
+    if ((is_pending(s, CA) || is_pending(s, CRL)) && (is_pending(s, CERT) || is_pending(s, KEY))) {
+        try_without(s, TLS_KEEP_CAS | TLS_KEEP_LISTS);
     }
 }
 
@@ -201,9 +261,10 @@ static void try_cas(struct tls_source *s)
  * a retry may end differently. */
 static int64_t try_files(struct tls_source *s)
 {
-    struct judged next = load(s, /* own_from= */ NULL, s->refusal);
-    if (!s->is_held && (next.context == NULL || new_flaws(s, next) != 0)) {
-        try_cas(s); /* The current certificate may then have the same flaws. */
+    struct judged next = load(s, /* keep= */ 0, s->refusal);
+    if (!s->is_held && (next.context == NULL || new_flaws(s, next) != 0) &&
+        (is_pending(s, CA) || is_pending(s, CRL))) {
+        try_without(s, TLS_KEEP_OWN); /* The current certificate may then have the same flaws. */
     }
     const bool is_good = next.context != NULL && new_flaws(s, next) == 0;
     if (is_good && !s->is_held) {
@@ -217,6 +278,7 @@ static int64_t try_files(struct tls_source *s)
         tls_describe_flaws(next.context, next.flaws, &files, &s->needs, s->refusal);
         tls_context_release(next.context);
     }
+    try_parts(s);
     const int64_t current_s = s->current.flaws.until_s;
     return next.context != NULL && next.flaws.until_s < current_s ? next.flaws.until_s
                                                                   : current_s;
@@ -234,8 +296,8 @@ static bool copy(const char *text, char **ret_copy)
 struct tls_source *tls_source_open(const struct tls_files *files, const struct tls_needs *needs,
                                    char ret_error[TLS_ERROR_MAX])
 {
-    const char *const paths[PATHS] = {files->cert, files->key, files->ca, files->crl,
-                                      files->memory};
+    const char *const paths[PATHS] = {files->cert, files->key,    files->ca,
+                                      files->crl,  files->memory, files->history};
     struct tls_source *s = calloc(1, sizeof *s);
     bool copied = s != NULL;
     for (size_t i = 0; i < PATHS && copied; i++) {
@@ -247,7 +309,8 @@ struct tls_source *tls_source_open(const struct tls_files *files, const struct t
         /* Stat the files before loading them, so that a change in between is noticed later. */
         look_at_files(s, s->tried);
         memcpy(s->seen, s->tried, sizeof s->seen);
-        use(s, load(s, /* own_from= */ NULL, ret_error));
+        s->history = s->paths[HISTORY] != NULL ? tls_history_read(s->paths[HISTORY]) : NULL;
+        use(s, load(s, /* keep= */ 0, ret_error));
     }
     if (!copied || s->current.context == NULL) {
         tls_source_close(s);
@@ -263,6 +326,7 @@ void tls_source_close(struct tls_source *source)
         for (size_t i = 0; i < PATHS; i++) {
             free(source->paths[i]);
         }
+        tls_history_release(source->history);
         tls_context_release(source->remembered);
         tls_context_release(source->current.context);
         free(source);
@@ -312,16 +376,23 @@ struct tls_load *tls_source_begin_update(struct tls_source *s, enum tls_update w
     struct file_version versions[FILES];
     look_at_files(s, versions);
     const bool settled = memcmp(versions, s->seen, sizeof versions) == 0;
-    const bool changed =
-        when == TLS_UPDATE_ALWAYS || memcmp(versions, s->tried, sizeof versions) != 0;
+    const bool is_accepted =
+        s->has_history_file && access(s->paths[HISTORY], F_OK) != 0 && errno == ENOENT;
+    const bool changed = when == TLS_UPDATE_ALWAYS || is_accepted ||
+                         memcmp(versions, s->tried, sizeof versions) != 0;
     const bool retry = s->refusal[0] != '\0' && (now_s > s->retry_s || now_s < s->refused_s);
     memcpy(s->seen, versions, sizeof versions);
     if ((!changed && !retry) || (when == TLS_UPDATE_SETTLED && !settled)) {
         return NULL;
     }
+    if (is_accepted) {
+        set_history(s, tls_history_accept(s->history));
+        s->has_history_file = false;
+    }
     struct tls_load *load = malloc(sizeof *load);
     if (load != NULL) {
         *load = (struct tls_load){.next = *s, .changed = changed};
+        (void)tls_history_share(s->history);
         (void)tls_context_share(s->current.context);
         load->next.remembered = s->remembered != NULL ? tls_context_share(s->remembered) : NULL;
         load->next.refused_s = changed || now_s < s->refused_s ? now_s : s->refused_s;
@@ -347,7 +418,9 @@ void tls_load_run(struct tls_load *load)
     s->retry_s = now_s + (waited_s < RETRY_S_MAX ? waited_s : RETRY_S_MAX);
     s->retry_s = change_s < s->retry_s ? change_s : s->retry_s;
     /* Saving is slow too, so it belongs in this step. */
-    s->is_saved = s->paths[MEMORY] != NULL && tls_source_remember(s);
+    if (s->paths[MEMORY] != NULL) {
+        (void)tls_source_remember(s);
+    }
 }
 
 bool tls_source_end_update(struct tls_source *s, struct tls_load *load)
@@ -355,6 +428,7 @@ bool tls_source_end_update(struct tls_source *s, struct tls_load *load)
     const bool news = load->changed || load->next.current.context != s->current.context;
     tls_source_set_needs(&load->next, &s->needs); /* The needs may have changed meanwhile. */
     hold(&load->next, s->is_held);
+    tls_history_release(s->history);
     tls_context_release(s->remembered);
     tls_context_release(s->current.context);
     *s = load->next;
@@ -372,12 +446,20 @@ bool tls_source_update(struct tls_source *s, enum tls_update when)
     return tls_source_end_update(s, load);
 }
 
-bool tls_source_remember(const struct tls_source *s)
+bool tls_source_remember(struct tls_source *s)
 {
     const struct tls_context *c = s->current.context;
-    return s->is_saved ||
-           tls_write_memory(s->paths[MEMORY],
-                            s->remembered != NULL ? s->remembered->chain : c->chain, c->lists);
+    if (s->is_saved) {
+        return true;
+    }
+    /* The history comes first, because until then only `memory` shows what the lists have lost. */
+    if (s->history != NULL && !tls_history_write(s->history, s->paths[HISTORY])) {
+        return false;
+    }
+    s->has_history_file = s->history != NULL;
+    s->is_saved = tls_write_memory(
+        s->paths[MEMORY], s->remembered != NULL ? s->remembered->chain : c->chain, c->lists);
+    return s->is_saved;
 }
 
 /* ---------------------------------------------------------------- questions */
@@ -400,7 +482,9 @@ bool tls_source_problem(const struct tls_source *s, enum tls_problem kind,
     const X509 *unlisted = kind == TLS_PROBLEM_UNLISTED ? tls_lists_unlisted(c->lists) : NULL;
     struct tls_flaws flaws = s->current.flaws;
     char name[TLS_NAMES_MAX] = "";
-    const unsigned others = TLS_FLAW_HOST | TLS_FLAW_EXPIRED | TLS_FLAWS_SUSPECTED;
+    /* The lists in the file may not be meant for the CAs that were kept. */
+    const unsigned others = TLS_FLAW_HOST | TLS_FLAW_EXPIRED | TLS_FLAWS_SUSPECTED |
+                            (is_pending(s, CA) ? TLS_FLAW_LOST : 0);
     flaws.bits &= kind == TLS_PROBLEM_HOST   ? TLS_FLAW_HOST
                   : kind == TLS_PROBLEM_FLAW ? ~others | s->suspected
                                              : 0;
@@ -416,6 +500,8 @@ bool tls_source_problem(const struct tls_source *s, enum tls_problem kind,
                  name);
     } else if (flaws.bits != 0) {
         tls_describe_flaws(c, flaws, &files, &s->needs, ret_text);
+    } else if (s->history != NULL) {
+        tls_history_warn(s->history, kind, s->paths[HISTORY], ret_text);
     }
     return ret_text[0] != '\0';
 }

@@ -52,6 +52,9 @@ struct tls_files {
      * if `crl` has lost them, and a chain that is less complete than the saved one is
      * reported. */
     const char *memory;
+    /* For a source with `memory`: the file in which it keeps undone revocations and dropped CAs.
+     * Deleting the file ends TLS_PROBLEM_UNDONE and TLS_PROBLEM_RETURNED. */
+    const char *history;
 };
 
 /* When a certificate or a list is valid, in seconds of Unix time.  An `until_s` of 0 means
@@ -110,7 +113,8 @@ void tls_context_note_lists(const struct tls_context *context, struct tls_list_v
 /* A source loads a context, and reloads it when its files change.  Connections continue with
  * the context with which they began.  The source keeps the last certificate if others would
  * refuse the changed one for a new reason, and keeps the last CAs and lists if the changed ones
- * would cause that.  A list that revokes this side's certificate is used nevertheless. */
+ * would cause that.  A list that revokes this side's certificate is used nevertheless.  One bad
+ * file delays no revocation, renewal or drop of a CA in the others. */
 struct tls_source;
 
 /* What the other sides require of this side's certificate. */
@@ -135,14 +139,13 @@ void tls_source_close(struct tls_source *source); /* Takes NULL. */
 struct tls_source *tls_source_copy(const struct tls_source *source);
 
 void tls_source_set_needs(struct tls_source *source, const struct tls_needs *needs);
-/* If `source` has the same `ca` as the port for replicas, its next update keeps the old files
+/* If `source` has the same `ca` as the port for replicas, its next update keeps the old CAs
  * unless that port uses the file as it is now.  Otherwise a wrong file could leave a replica the
  * master while it refuses every client. */
 void tls_source_follow(struct tls_source *source, const struct tls_source *peers);
 
-/* Writes the chain and the lists in use to the file `memory`.  Returns false, with errno set,
- * on failure. */
-bool tls_source_remember(const struct tls_source *source);
+/* Writes the files `memory` and `history`.  Returns false, with errno set, on failure. */
+bool tls_source_remember(struct tls_source *source);
 
 /* Returns the context for new connections.  It is borrowed, and valid until the next update. */
 struct tls_context *tls_source_context(const struct tls_source *source);
@@ -152,6 +155,8 @@ enum tls_problem {
     TLS_PROBLEM_FLAW,     /* Others refuse the certificate in use, or a list was lost. */
     TLS_PROBLEM_UNLISTED, /* A CA has no list, so its certificates are refused. */
     TLS_PROBLEM_HOST,     /* Only clients that expect a different name accept the certificate. */
+    TLS_PROBLEM_UNDONE,   /* The lists admit certificates that earlier ones revoked. */
+    TLS_PROBLEM_RETURNED, /* A CA that was dropped is trusted again. */
     TLS_PROBLEMS,
 };
 

@@ -4,6 +4,8 @@
  */
 #include "tools/lockctl/commands/cert/revoke.h"
 
+#include "libclient/shared/tls/crl.h"
+
 #include <fnmatch.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
@@ -180,15 +182,6 @@ static const X509 *find_signer(const struct cert_folder *f, X509_CRL *list)
     return NULL;
 }
 
-/* Other CA programs drop expired certificates from their later lists.  lockctl drops nothing, and
- * only its lists last exactly as long as their CA. */
-static bool may_be_pruned(const X509_CRL *list, const X509_CRL *other, const X509 *ca)
-{
-    const ASN1_TIME *end = X509_CRL_get0_nextUpdate(list);
-    return (end == NULL || ASN1_TIME_compare(end, X509_get0_notAfter(ca)) != 0) &&
-           ASN1_TIME_compare(X509_CRL_get0_lastUpdate(list), X509_CRL_get0_lastUpdate(other)) > 0;
-}
-
 static int count_readmitted(const struct cert_folder *f, X509_CRL *other)
 {
     const X509 *ca = find_signer(f, other);
@@ -201,7 +194,7 @@ static int count_readmitted(const struct cert_folder *f, X509_CRL *other)
         if (X509_CRL_verify(list, X509_get0_pubkey(ca)) != 1) {
             continue;
         }
-        const bool pruned = may_be_pruned(list, other, ca);
+        const bool pruned = tls_crl_may_be_pruned(list, other, ca);
         for (int k = sk_X509_REVOKED_num(lacking) - 1; k >= 0; k--) {
             const ASN1_INTEGER *serial =
                 X509_REVOKED_get0_serialNumber(sk_X509_REVOKED_value(lacking, k));

@@ -5,6 +5,7 @@
 #ifndef TESTS_UNIT_LIBCLIENT_SHARED_TLS_PKI_H
 #define TESTS_UNIT_LIBCLIENT_SHARED_TLS_PKI_H
 
+#include "libclient/shared/tls/crl.h"
 #include "libclient/shared/tls/internal.h"
 
 #include <openssl/pem.h>
@@ -98,6 +99,10 @@ static struct made certificates[] = {
     {.name = "elsewhere", .issuer = "root", .names = "DNS:b.example,URI:" URI},
     {.name = "nameless", .issuer = "root", .names = "DNS:a.example"},
     {.name = "below-ann", .issuer = "ann"},
+    {.name = "recent", .issuer = "root", .from_s = -HOUR / 4, .until_s = DAY},
+    {.name = "second", .issuer = "root", .names = "URI:lockd://c/replica/2"},
+    {.name = "older", .ca = true, .from_s = -2 * DAY, .until_s = DAY},
+    {.name = "newer", .ca = true, .from_s = -HOUR / 4, .until_s = DAY},
 };
 
 static char folder[] = "/tmp/lockd-unit-XXXXXX";
@@ -186,6 +191,14 @@ static inline void set_dates(X509_CRL *crl, long from_s, long until_s)
     ASN1_TIME_free(time);
 }
 
+static inline void add_entry(X509_CRL *crl, ASN1_INTEGER *serial, ASN1_TIME *date)
+{
+    X509_REVOKED *entry = X509_REVOKED_new();
+    X509_REVOKED_set_serialNumber(entry, serial);
+    X509_REVOKED_set_revocationDate(entry, date);
+    X509_CRL_add0_revoked(crl, entry);
+}
+
 static inline void add_to_list(X509_CRL *crl, const char *word)
 {
     char value[64];
@@ -197,6 +210,12 @@ static inline void add_to_list(X509_CRL *crl, const char *word)
         ASN1_INTEGER *base = ASN1_INTEGER_new();
         assert_int_equal(X509_CRL_add1_ext_i2d(crl, NID_delta_crl, base, 1, 0), 1);
         ASN1_INTEGER_free(base);
+    } else if (strcmp(word, "+replica") == 0) {
+        ASN1_INTEGER *serial = tls_crl_replica_serial(URI);
+        ASN1_TIME *date = X509_gmtime_adj(NULL, -HOUR / 2);
+        add_entry(crl, serial, date);
+        ASN1_INTEGER_free(serial);
+        ASN1_TIME_free(date);
     } else if (word[0] == '@') {
         X509V3_CTX context;
         X509V3_set_ctx(&context, NULL, NULL, NULL, crl, 0);
@@ -206,18 +225,18 @@ static inline void add_to_list(X509_CRL *crl, const char *word)
         assert_true(part != NULL && X509_CRL_add_ext(crl, part, -1) == 1);
         X509_EXTENSION_free(part);
     } else if (word[0] != '+') {
-        X509_REVOKED *entry = X509_REVOKED_new();
-        X509_REVOKED_set_serialNumber(entry, X509_get_serialNumber(named(word)->x509));
-        X509_REVOKED_set_revocationDate(entry, X509_getm_notBefore(named(word)->x509));
-        X509_CRL_add0_revoked(crl, entry);
+        add_entry(crl, X509_get_serialNumber(named(word)->x509),
+                  X509_getm_notBefore(named(word)->x509));
     }
 }
 
 /* "CA:WORD:WORD" is a list of that CA.  A word is a revoked certificate, @ and the name of a
- * distribution point, +early, +old, +delta, +forged or +der. */
+ * distribution point, +early, +old, +delta, +forged or +der.  +replica revokes URI as of half an
+ * hour ago, and with +lockctl the list lasts as long as its CA. */
 static inline void write_list(FILE *file, char *words)
 {
     const bool forged = strstr(words, "+forged") != NULL, der = strstr(words, "+der") != NULL;
+    const bool by_lockctl = strstr(words, "+lockctl") != NULL;
     const struct made *ca = named(strsep(&words, ":"));
     X509_CRL *crl = X509_CRL_new();
     AUTHORITY_KEYID id = {.keyid = (ASN1_OCTET_STRING *)X509_get0_subject_key_id(ca->x509)};
@@ -227,6 +246,9 @@ static inline void write_list(FILE *file, char *words)
     set_dates(crl, -HOUR, 30 * DAY);
     while (words != NULL && *words != '\0') {
         add_to_list(crl, strsep(&words, ":"));
+    }
+    if (by_lockctl) {
+        X509_CRL_set1_nextUpdate(crl, X509_get0_notAfter(ca->x509));
     }
     assert_true(X509_CRL_sign(crl, forged ? named("self")->key : ca->key, EVP_sha256()) > 0);
     assert_int_equal(der ? i2d_X509_CRL_fp(file, crl) : PEM_write_X509_CRL(file, crl), 1);

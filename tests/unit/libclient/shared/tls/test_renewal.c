@@ -197,6 +197,78 @@ static void a_lost_list_delays_no_revocation(void **state)
     tls_source_close(source);
 }
 
+static void one_bad_file_delays_nothing_in_the_others(void **state)
+{
+    (void)state;
+    static const struct set before = {"ann", "root other", "root: other:"};
+    static const struct {
+        struct set after;
+        const char *used, *client, *verdict;
+    } rows[] = {
+        {{"ann", "other", "root:amy other:"}, "ann", "amy", "was revoked"},
+        {{"ann", "other", "other:eve"}, "ann", "eve", "was revoked"},
+        {{"ann", "ann.key", "root:amy other:"}, "ann", "amy", "was revoked"},
+        {{"amy", "other", "root:ann other:"}, "amy", "ann", "was revoked"},
+        {{"amy", "other", "root:amy other:"}, "ann", "amy", "was revoked"},
+        {{"server", "other", "root:amy other:"}, "ann", "amy", "was revoked"},
+        {{"amy", "other", "other:"}, "amy", "ann", ""},
+        {{"amy", "root other", "root:+forged"}, "amy", "eve", ""},
+        {{"ann", "root", "root:+forged"}, "ann", "eve", "CA"},
+        {{"ann", "newer", "newer:"}, "ann", "eve", ""},
+    };
+    EACH(row, rows)
+    {
+        char text[TLS_ERROR_MAX];
+        struct tls_source *source = start(before, &peer, /* remembers= */ false);
+        change(source, row->after);
+        /* A retry finds nothing new, so tickets stay valid. */
+        const struct tls_context *context = tls_source_context(source);
+        assert_true(tls_source_update(source, TLS_UPDATE_ALWAYS));
+        assert_ptr_equal(tls_source_context(source), context);
+        const char *verdict = verdict_on(source, row->client);
+        if (!uses(source, row->used) || !fits(verdict, row->verdict) ||
+            !fits(problem_of(source), "old ones stay") ||
+            tls_source_problem(source, TLS_PROBLEM_FLAW, text)) {
+            fail_msg("row %td: \"%s\", \"%s\"", row - rows, verdict, problem_of(source));
+        }
+        change(source, before);
+        assert_true(uses(source, "ann") && fits(problem_of(source), ""));
+        tls_source_close(source);
+    }
+}
+
+static void a_port_that_waits_for_the_replicas_ca_uses_new_lists(void **state)
+{
+    (void)state;
+    char error[TLS_ERROR_MAX];
+    const struct tls_files files = files_of("ann", "root other", "root: other:");
+    struct tls_source *peers = tls_source_open(&files, &peer, error);
+    struct tls_source *clients = tls_source_open(&files, &port, error);
+    change(peers, (struct set){"amy", "other", "root:ann other:"});
+    tls_source_follow(clients, peers);
+    assert_true(tls_source_update(clients, TLS_UPDATE_CHANGED));
+    assert_true(uses(clients, "amy") && fits(problem_of(clients), "old ones stay"));
+    assert_true(fits(verdict_on(clients, "ann"), "was revoked"));
+    assert_true(fits(verdict_on(clients, "bob mid"), ""));
+    tls_source_close(peers);
+    tls_source_close(clients);
+}
+
+static void a_replica_entry_revokes_the_earlier_certificates_with_its_uri(void **state)
+{
+    (void)state;
+    static const char *const rows[][2] = {
+        {"amy", "was revoked"}, {"elsewhere", "was revoked"}, {"recent", ""}, {"second", ""},
+        {"nameless", ""},       {"eve", ""},
+    };
+    struct tls_source *source =
+        start((struct set){"recent", "root other", "root:+replica other:"}, &port, false);
+    for (size_t i = 0; i < COUNT(rows); i++) {
+        assert_true(fits(verdict_on(source, rows[i][0]), rows[i][1]));
+    }
+    tls_source_close(source);
+}
+
 static void a_start_compares_the_chain_with_the_last_good_one(void **state)
 {
     (void)state;
@@ -327,6 +399,9 @@ int main(void)
         cmocka_unit_test(new_files_are_used_unless_they_are_worse),
         cmocka_unit_test(a_bad_certificate_delays_no_revocation),
         cmocka_unit_test(a_lost_list_delays_no_revocation),
+        cmocka_unit_test(one_bad_file_delays_nothing_in_the_others),
+        cmocka_unit_test(a_port_that_waits_for_the_replicas_ca_uses_new_lists),
+        cmocka_unit_test(a_replica_entry_revokes_the_earlier_certificates_with_its_uri),
         cmocka_unit_test(a_start_compares_the_chain_with_the_last_good_one),
         cmocka_unit_test(a_certificate_is_used_when_its_time_comes),
         cmocka_unit_test(a_lost_list_lets_no_revoked_client_in_after_a_restart),
