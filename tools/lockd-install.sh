@@ -395,11 +395,11 @@ EOF
     issued=$(sed -n 's/^issued=//p' "$manifest" | tr -d '\r')
     while read -r path; do
         [ -z "$path" ] || tr -d ' \r\n' <"$path" | grep -qF "$issued" ||
-            die "lockctl setup doesn't know the certificate $path, so it could never revoke it." \
-                "If --ca-from was an old copy, it may lack others too, so start again with the" \
-                "newest copy. Otherwise find this replica's tls/NAME.pem in the cell's folder" \
-                "DIR, append the certificate to tls/NAME.superseded, run lockctl setup --dir" \
-                "DIR --update, and deliver again"
+            die "lockctl setup doesn't know the certificate $path, so it couldn't revoke it" \
+                "for replicas before 0.5.0. If --ca-from was an old copy, it may lack others" \
+                "too, so start again with the newest copy. Otherwise find this replica's" \
+                "tls/NAME.pem in the cell's folder DIR, append the certificate to" \
+                "tls/NAME.superseded, run lockctl setup --dir DIR --update, and deliver again"
     done <<EOF
 $(dropped_files cert)
 EOF

@@ -25,7 +25,7 @@ SOURCES = (
     "lockd/core/replica/members.c", "lockd/gateway/member.c", "lockd/loop/warnings.c",
     f"{COMMANDS}/group/*.c", "lockd/mover/*.c", "lockd/cells/*.c", "lockd/loop/cells.c",
     f"{COMMANDS}/backup/*.c", "lockd/boot/commands.c", "lockd/boot/recover.c",
-    "lockd/boot/salvage.c")
+    "lockd/boot/salvage.c", "libclient/shared/tls/history.c")
 VERBS = ("(?i:add|ask|check|choose|close|copy|correct|create|delete|deliver|drop|free|give|install|"
          "interrupt|keep|leave|look|make|move|name|omit|pin|put|raise|readmit|redirect|remove|"
          "rename|renew|repair|repeat|replace|restore|revoke|run|save|see|set|start|stop|try|update|"

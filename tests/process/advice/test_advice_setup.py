@@ -6,6 +6,7 @@ import json
 import re
 import shutil
 import signal
+import time
 
 from harness.advice import command, told
 from harness.cell import FIRM
@@ -218,7 +219,7 @@ def _():
 
         for machine in site.machines:
             shutil.copy(site.folder / "a/tls/crl.pem", machine.config.with_suffix(""))
-        told(lambda: site.admin("lockctl health"), "its revocation list was replaced by an older")
+        told(lambda: site.admin("lockctl health"), "its revocation list lacks entries that")
         for machine in site.machines:
             shutil.copy(site.folder / "own/crl.pem", machine.config.with_suffix(""))
         wait_no_finding(site)
@@ -425,7 +426,7 @@ def _():
         ok(site.admin("lockctl --tls-name lb.example whoami"))
 
 
-@case("a takeover knows each certificate of a replica, so that its removal revokes them all")
+@case("the removal of a host revokes all its certificates, even those that setup never saw")
 def _():
     with new_site() as site:
         kept, lost = configure_by_hand(site, (1, 2))
@@ -436,23 +437,27 @@ def _():
         assert "tls/replica-2.pem" in told(site.shell(take_over), "copy it, without its key, to")
         assert not (site.folder / "a").exists()
 
+        ok(site.shell("cp -r tls newer; lockctl cert --dir newer replica a 2 10.0.0.9"))
         ok(site.shell(f"{renew}; mkdir spare; cp tls/replica-2.* spare; {renew};"
                       f"rm tls/replica-2.key; {take_over}"))
-        fails(OTHER, lost.try_install(), "could never revoke it")
+        fails(OTHER, lost.try_install(), "doesn't know the certificate")
         ok(site.shell(f"cat {used}.pem >>a/tls/replica-2.superseded"))
         follow(site, ok(setup(site, "--update")))
 
         asks = [f"lockctl --endpoints {kept.host} --only-given --cert {name}.pem --key {name}.key "
-                "whoami" for name in (used, "spare/replica-2")]
+                "whoami" for name in (used, "spare/replica-2", "newer/replica-2")]
         for ask in asks:
             ok(site.admin(ask))
         sockets = ",".join(f"unix:{machine.store}/lockd.sock" for machine in site.machines)
         ok(site.shell(f"lockctl --endpoints {sockets} member remove 2"))
         lost.stop()
+        time.sleep(1)  # The dates of certificates count seconds.
         ok(setup(site, f"--remove {lost.host}"))
         install(kept)
         for ask in asks:
             wait_for("the refusal", lambda x=ask: b"revoked" in site.admin(x).stderr)
+        ok(site.shell("lockctl cert --dir newer replica a 2 10.0.0.9"))
+        ok(site.admin(asks[-1]))
 
 
 @case("a replica that has missed its restart after a takeover is named until it restarts")
@@ -503,8 +508,55 @@ def _():
         shutil.copy(site.folder / "b/ca.pem", files)
         wait_for("the refusal", lambda: health(site).count(b"the old ones stay") == 2)
         ok(site.admin("lockctl put motd hello"))
+        ok(site.shell("lockctl cert --dir a/tls client y; lockctl cert --dir a/tls revoke "
+                      f"a/tls/client-y.pem; cat a/tls/crl.pem b/crl.pem >{files}/crl.pem"))
+        wait_refused(site, "y")
         ok(site.shell(f"cp a/tls/ca.pem a/tls/crl.pem {files}"))
         wait_no_finding(site)
+
+
+def delete_named_files(site, said):
+    ok(site.shell("rm " + " ".join(re.findall(r"delete (\S+-history.pem)", said))))
+
+
+@case("old files that admit a revoked client or a dropped CA are named until that is accepted")
+def _():
+    with running(1) as site:
+        machine, = site.machines
+        files = machine.config.with_suffix("")
+
+        def restart_with(names):
+            machine.stop()
+            ok(site.shell(f"cp {names} {files}"))
+            machine.start()
+
+        ok(site.shell("lockctl cert --dir a/tls client web; cp -r a/tls first"))
+        follow(site, ok(site.shell("lockctl cert --dir a/tls revoke a/tls/client-web.pem")))
+        wait_refused(site, "web")
+        for _ in range(2):
+            restart_with("first/crl.pem")
+            said = told(lambda: site.admin("lockctl health"), "its revocation list lacks entries")
+        delete_named_files(site, said)
+        wait_no_finding(site)
+        ok(whoami(site, "web"))
+
+        follow(site, ok(site.shell("lockctl cert --dir a/tls new-ca")))
+        follow(site, ok(setup(site, "--renew")))
+        ok(site.shell("lockctl cert --dir first client old; cp -r a/tls second"))
+        follow(site, ok(site.shell("lockctl cert --dir a/tls drop-old-ca")))
+        wait_for("the refusal", lambda: whoami(site, "old", "first").returncode != 0)
+        for _ in range(2):
+            restart_with("second/ca.pem second/crl.pem")
+            told(lambda: site.admin("lockctl health"), "it admits the certificates of the CA")
+        shutil.copy(site.folder / "a/tls/ca.pem", files)
+        shutil.copy(site.folder / "a/tls/crl.pem", files)
+        wait_no_finding(site)
+
+        ok(site.shell(f"cp second/ca.pem second/crl.pem {files}"))
+        wait_for("both ports", lambda: health(site).count(b"which was dropped") == 2)
+        delete_named_files(site, health(site).decode())
+        wait_no_finding(site)
+        ok(whoami(site, "old", "first"))
 
 
 main()

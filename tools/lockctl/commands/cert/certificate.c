@@ -122,6 +122,14 @@ static bool add_revoked(X509_CRL *crl, const ASN1_INTEGER *serial, const ASN1_TI
     return good;
 }
 
+static bool set_revoked(X509_CRL *crl, const ASN1_INTEGER *serial, ASN1_TIME *date)
+{
+    X509_REVOKED *entry = NULL;
+    return X509_CRL_get0_by_serial(crl, &entry, serial) == 1
+               ? X509_REVOKED_set_revocationDate(entry, date) == 1
+               : add_revoked(crl, serial, date);
+}
+
 /* Numbers the revocation list.  RFC 5280 requires a number that grows with each list. */
 static bool set_list_number(X509_CRL *crl, const X509_CRL *before)
 {
@@ -161,14 +169,14 @@ static X509_CRL *begin_list(const struct certificate *ca, const X509_CRL *before
 }
 
 X509_CRL *certificate_revoke(const struct certificate *ca, const X509_CRL *before,
-                             const X509 *revoked)
+                             const ASN1_INTEGER *serial)
 {
     ASN1_TIME *now = X509_gmtime_adj(NULL, -CLOCK_SKEW_S);
     X509_CRL *crl = begin_list(ca, before);
     /* The list is valid as long as the CA, because nothing renews it regularly. */
     const bool good = now != NULL && crl != NULL && X509_CRL_set1_lastUpdate(crl, now) == 1 &&
                       X509_CRL_set1_nextUpdate(crl, X509_get0_notAfter(ca->x509)) == 1 &&
-                      (revoked == NULL || add_revoked(crl, X509_get0_serialNumber(revoked), now)) &&
+                      (serial == NULL || set_revoked(crl, serial, now)) &&
                       set_list_number(crl, before) && X509_CRL_sort(crl) == 1 &&
                       X509_CRL_sign(crl, ca->key, EVP_sha256()) > 0;
     ASN1_TIME_free(now);
@@ -193,7 +201,7 @@ X509_CRL *certificate_merge(const struct certificate *ca, X509_CRL *before, X509
     }
     /* Without a signature, a copy would be made from the encoding that lacks the new entries. */
     good = good && X509_CRL_sign(both, ca->key, EVP_sha256()) > 0;
-    X509_CRL *merged = good ? certificate_revoke(ca, both, /* revoked= */ NULL) : NULL;
+    X509_CRL *merged = good ? certificate_revoke(ca, both, /* serial= */ NULL) : NULL;
     X509_CRL_free(both);
     return merged;
 }

@@ -33,9 +33,10 @@ bool certificate_make(const struct certificate *ca, const char *name, const char
                       bool serves, int days, struct certificate *ret_certificate);
 
 /* Returns a new revocation list with the entries of `before`, which may be NULL, and with
- * `revoked`, unless that is NULL. */
+ * an entry for `serial`, unless that is NULL.  The entry's date is that at which a certificate
+ * would begin that is made now. */
 X509_CRL *certificate_revoke(const struct certificate *ca, const X509_CRL *before,
-                             const X509 *revoked);
+                             const ASN1_INTEGER *serial);
 /* Returns a new revocation list with the entries of both lists. */
 X509_CRL *certificate_merge(const struct certificate *ca, X509_CRL *before, X509_CRL *other);
 

@@ -4,6 +4,7 @@
  */
 #include "tools/lockctl/commands/cert/folder.h"
 
+#include "libclient/shared/tls/crl.h"
 #include "tools/lockctl/os/new_file.h"
 
 #include <errno.h>
@@ -403,6 +404,21 @@ bool cert_folder_has_issued(const struct cert_folder *folder, X509 *x509)
     return find_issuer(folder, x509).x509 != NULL;
 }
 
+/* Replaces the CA's list, which has the index `at`, by a longer one.  `path` is for messages. */
+static bool add_entry(struct cert_folder *f, const char *path, struct certificate ca, int at,
+                      const ASN1_INTEGER *serial)
+{
+    X509_CRL *list = OPENSSL_sk_value(f->items[CERT_LIST], at);
+    X509_CRL *longer = certificate_revoke(&ca, list, serial);
+    if (longer == NULL) {
+        print_error(f->ctl, path, "%s", ERR_reason_error_string(ERR_peek_last_error()));
+        return false;
+    }
+    (void)OPENSSL_sk_set(f->items[CERT_LIST], at, longer);
+    X509_CRL_free(list);
+    return true;
+}
+
 bool cert_folder_revoke(struct cert_folder *f, const char *path, X509 *revoked)
 {
     const struct certificate ca = find_issuer(f, revoked);
@@ -420,18 +436,23 @@ bool cert_folder_revoke(struct cert_folder *f, const char *path, X509 *revoked)
                     f->dir);
         return false;
     }
-    X509_CRL *list = OPENSSL_sk_value(f->items[CERT_LIST], at);
-    if (cert_folder_is_revoked(f, revoked)) {
-        return true;
+    return cert_folder_is_revoked(f, revoked) ||
+           add_entry(f, path, ca, at, X509_get0_serialNumber(revoked));
+}
+
+bool cert_folder_revoke_replica(struct cert_folder *f, const char *uri)
+{
+    ASN1_INTEGER *serial = tls_crl_replica_serial(uri);
+    bool good = serial != NULL;
+    if (!good) {
+        print_error(f->ctl, f->dir, "out of memory");
     }
-    X509_CRL *longer = certificate_revoke(&ca, list, revoked);
-    if (longer == NULL) {
-        print_error(f->ctl, path, "%s", ERR_reason_error_string(ERR_peek_last_error()));
-        return false;
+    for (int i = 0; good && own_ca(f, i).x509 != NULL; i++) {
+        const int at = find_list(f, own_ca(f, i));
+        good = at < 0 || add_entry(f, f->dir, own_ca(f, i), at, serial);
     }
-    (void)OPENSSL_sk_set(f->items[CERT_LIST], at, longer);
-    X509_CRL_free(list);
-    return true;
+    ASN1_INTEGER_free(serial);
+    return good;
 }
 
 bool cert_folder_revoke_own(struct cert_folder *folder, X509 *revoked)
@@ -482,9 +503,11 @@ int cert_folder_count_revoked(const struct cert_folder *folder)
 {
     int count = 0;
     for (int i = 0; i < OPENSSL_sk_num(folder->items[CERT_LIST]); i++) {
-        X509_CRL *list = OPENSSL_sk_value(folder->items[CERT_LIST], i);
-        const int entries = sk_X509_REVOKED_num(X509_CRL_get_REVOKED(list));
-        count += entries > 0 ? entries : 0;
+        const STACK_OF(X509_REVOKED) *entries =
+            X509_CRL_get_REVOKED(OPENSSL_sk_value(folder->items[CERT_LIST], i));
+        for (int k = 0; k < sk_X509_REVOKED_num(entries); k++) {
+            count += !tls_crl_is_replica_entry(sk_X509_REVOKED_value(entries, k));
+        }
     }
     return count;
 }

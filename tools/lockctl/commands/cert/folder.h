@@ -80,6 +80,8 @@ bool cert_folder_has_issued(const struct cert_folder *folder, X509 *x509);
 bool cert_folder_revoke(struct cert_folder *f, const char *path, X509 *revoked);
 /* Like cert_folder_revoke(), but a certificate whose CA was dropped needs no revocation. */
 bool cert_folder_revoke_own(struct cert_folder *folder, X509 *revoked);
+/* Adds a replica entry (see crl.h) to the list of each CA whose key is here, in memory. */
+bool cert_folder_revoke_replica(struct cert_folder *f, const char *uri);
 /* Adds the entries of `other` to the list of its CA, in memory, if that CA's key is here. */
 bool cert_folder_merge_list(struct cert_folder *folder, X509_CRL *other);
 bool cert_folder_is_revoked(const struct cert_folder *folder, X509 *x509);

@@ -154,6 +154,13 @@ static enum exit_code explain(const struct cert_folder *f, const char *file,
     return code;
 }
 
+bool cert_revoke_replica(struct cert_folder *folder, const char *cell, uint16_t id)
+{
+    char uri[URI_SIZE];
+    snprintf(uri, sizeof uri, REPLICA_URI, cell, id);
+    return cert_folder_revoke_replica(folder, uri);
+}
+
 enum exit_code cert_find_replica(const struct cert_folder *folder, const char *cell,
                                  uint16_t id, char ret_file[CERT_FILE_SIZE], X509 **ret_x509)
 {

@@ -54,4 +54,8 @@ enum exit_code cert_find_replica(const struct cert_folder *folder, const char *c
 enum exit_code cert_find_client(const struct cert_folder *folder, const char *name,
                                 char ret_file[CERT_FILE_SIZE], X509 **ret_x509);
 
+/* Revokes all certificates that the replica has had so far, even unknown ones, in memory.  Replicas
+ * before 0.5.0 ignore this. */
+bool cert_revoke_replica(struct cert_folder *folder, const char *cell, uint16_t id);
+
 #endif

@@ -189,7 +189,8 @@ bool issue_revoke(struct folders *f, struct plan_replica *replicas, size_t count
 {
     bool good = true;
     for (struct plan_replica *r = replicas; good && r < replicas + count; r++) {
-        good = remember_certificate(f, r) == EXIT_DONE;
+        good = remember_certificate(f, r) == EXIT_DONE &&
+               cert_revoke_replica(&f->tls, f->plan.cell, r->id);
         for (size_t i = 0; good && i < json_array_size(r->issued); i++) {
             X509 *x509 = parse_certificate(json_array_get(r->issued, i));
             good = x509 == NULL || cert_folder_revoke_own(&f->tls, x509);

@@ -23,7 +23,8 @@ enum exit_code issue_keep_replicas(struct folders *f, int days);
  * administrator whose certificate was revoked or deleted. */
 enum exit_code issue_admin(struct folders *f, int days, bool renew);
 
-/* Revokes all certificates that these replicas were issued, and writes the lists. */
+/* Revokes all certificates that these replicas were issued, and writes the lists.  The known ones
+ * also get entries of their own, for older replicas and for other programs. */
 bool issue_revoke(struct folders *f, struct plan_replica *replicas, size_t count);
 
 /* Whether the replica of the plan's cell with this id has a certificate. */

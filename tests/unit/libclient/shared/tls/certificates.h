@@ -83,7 +83,7 @@ static inline struct pair authority_make(const struct authority *a, const char *
     const int written = PEM_write_PKCS8PrivateKey(file, made.key, NULL, NULL, 0, NULL, NULL);
     assert(written == 1 && fclose(file) == 0);
     if (revoked) {
-        X509_CRL *crl = certificate_revoke(&a->ca, NULL, made.x509);
+        X509_CRL *crl = certificate_revoke(&a->ca, NULL, X509_get0_serialNumber(made.x509));
         write_list(a, crl);
         X509_CRL_free(crl);
     }
