@@ -103,7 +103,9 @@ static bool update(struct tls_source *c, struct certificates_load **load, const 
         for (unsigned kind = 0; kind < CERTIFICATES_WARNINGS && !troubled; kind++) {
             troubled = certificates_warning(c, kind, clock_wall_ms(), warning);
         }
-        remember(c);
+        if (*load == NULL) { /* Otherwise the next load is writing the same files. */
+            remember(c);
+        }
         trace_event(TRACE_INFO, "tls.loaded", trace_text("for", whom),
                     trace_text("problem", troubled ? warning : "none"));
     }

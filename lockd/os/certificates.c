@@ -35,15 +35,17 @@ struct tls_source *certificates_open(const struct config_tls *config,
                                      const char *name, char ret_error[CONFIG_ERROR_MAX])
 {
     static_assert((int)TLS_ERROR_MAX <= (int)CONFIG_ERROR_MAX, "it has room");
-    char memory[PATH_MAX], history[PATH_MAX];
+    char memory[PATH_MAX], cas[PATH_MAX], readmitted[PATH_MAX];
     snprintf(memory, sizeof memory, "%s/tls-%s.pem", data_dir, name);
-    snprintf(history, sizeof history, "%s/tls-%s-history.pem", data_dir, name);
+    snprintf(cas, sizeof cas, "%s/tls-%s.cas", data_dir, name);
+    snprintf(readmitted, sizeof readmitted, "%s/tls-%s.readmitted", data_dir, name);
     const struct tls_files files = {.cert = config->cert,
                                     .key = config->key,
                                     .ca = config->ca,
                                     .crl = config->crl,
                                     .memory = memory,
-                                    .history = history};
+                                    .cas = cas,
+                                    .readmitted = readmitted};
     return tls_source_open(&files, needs, ret_error);
 }
 

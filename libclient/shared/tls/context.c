@@ -115,11 +115,11 @@ static bool load_cas(struct tls_context *c, const char *path, const struct tls_l
 static bool load_lists(struct tls_context *c, const struct tls_files *files,
                        const struct tls_loading *how, char ret_error[TLS_ERROR_MAX])
 {
-    STACK_OF(X509_CRL) *crls = sk_X509_CRL_new_null();
+    const bool keeps = (how->keep & TLS_KEEP_LISTS) != 0;
+    STACK_OF(X509_CRL) *crls =
+        keeps ? tls_lists_from_file(how->current->lists) : sk_X509_CRL_new_null();
     bool forged = false;
-    if ((how->keep & TLS_KEEP_LISTS) != 0) {
-        c->lists = tls_lists_new(c, how->earlier, /* earlier= */ NULL, &forged);
-    } else if (crls != NULL && tls_read_lists(files->crl, crls, ret_error)) {
+    if (crls != NULL && (keeps || tls_read_lists(files->crl, crls, ret_error))) {
         c->lists = tls_lists_new(c, crls, how->earlier, &forged);
     }
     sk_X509_CRL_pop_free(crls, X509_CRL_free);

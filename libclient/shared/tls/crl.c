@@ -34,6 +34,15 @@ bool tls_crl_is_replica_entry(const X509_REVOKED *entry)
            memcmp(ASN1_STRING_get0_data(serial), mark, sizeof mark) == 0;
 }
 
+bool tls_crl_has_entry(X509_CRL *crl, const X509_REVOKED *entry)
+{
+    X509_REVOKED *own = NULL;
+    return X509_CRL_get0_by_serial(crl, &own, X509_REVOKED_get0_serialNumber(entry)) != 0 &&
+           (!tls_crl_is_replica_entry(entry) ||
+            ASN1_TIME_compare(X509_REVOKED_get0_revocationDate(own),
+                              X509_REVOKED_get0_revocationDate(entry)) >= 0);
+}
+
 static bool names_replica(X509_CRL *crl, X509 *certificate)
 {
     static const char scheme[] = "lockd://";

@@ -5,7 +5,7 @@
  * A *replica entry* revokes every certificate that has a replica's URI and begins before the
  * entry's date.  lockctl can thus revoke certificates that its copy of the CA's folder lacks.  The
  * entry's serial number is derived from the URI, so other programs see an ordinary entry that
- * matches no certificate, and merging or comparing lists needs no special case.
+ * matches no certificate.
  */
 #ifndef LIBCLIENT_SHARED_TLS_CRL_H
 #define LIBCLIENT_SHARED_TLS_CRL_H
@@ -17,6 +17,9 @@
  * of memory. */
 ASN1_INTEGER *tls_crl_replica_serial(const char *uri);
 bool tls_crl_is_replica_entry(const X509_REVOKED *entry);
+
+/* Whether the list revokes all that an entry of another list of its CA does. */
+bool tls_crl_has_entry(X509_CRL *crl, const X509_REVOKED *entry);
 
 /* Whether an entry of either kind names the certificate.  Doesn't check the list's signature. */
 bool tls_crl_names(X509_CRL *crl, X509 *certificate);

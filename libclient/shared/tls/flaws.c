@@ -167,8 +167,9 @@ static const char *text_of(unsigned bits)
          "the certificate isn't meant for a client, which this replica is to others; it needs "
          "clientAuth and digitalSignature in its key usages"},
         {TLS_FLAW_UNTRUSTED,
-         "other replicas would refuse the certificate: it leads to no CA in \"ca\"; add its "
-         "intermediate CAs to this file, or correct the file in \"ca\""},
+         "other replicas would refuse the certificate: it leads to no CA in \"ca\"; renew it if "
+         "its CA was dropped, add its intermediate CAs to this file, or correct the file in "
+         "\"ca\""},
         {TLS_FLAW_UNLISTED, "other replicas would refuse the certificate, because its CA has no "
                             "list in \"crl\""},
         {TLS_FLAW_KEY, "TLS can't use the certificate's kind of key"},
@@ -195,7 +196,9 @@ void tls_describe_flaws(const struct tls_context *c, struct tls_flaws flaws,
     if ((flaws.bits & TLS_FLAW_LOST) != 0) {
         X509_NAME_oneline(X509_get_subject_name(tls_lists_lost(c->lists)), name, sizeof name);
         tls_refuse(ret_text, files->crl,
-                   "the list of the CA %s is missing; add it, or remove that CA", name);
+                   "the list of the CA %s is missing; add it, or if you mean to drop that CA, "
+                   "remove it from \"ca\"",
+                   name);
     } else if ((flaws.bits & TLS_FLAW_FOREIGN) != 0) {
         tls_refuse(ret_text, files->crl,
                    "no CA in %.100s has signed a list in it; one of the two files is wrong",

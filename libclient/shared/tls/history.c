@@ -7,15 +7,19 @@
  * file returns or the operator accepts the change.  Comparing replicas with each other isn't
  * enough, because all may have been given the same old file.
  *
- * A history never changes once it is made.  Its file has a PEM block for each item.
+ * A history never changes once it is made.  It is kept in two files of PEM blocks.  `cas` has the
+ * CAs.  `readmitted` has the undone lists, and exists only while there is a warning, so deleting
+ * it accepts the change, whether the replica runs or not, and forgets nothing else.
  */
 #include "libclient/shared/tls/internal.h"
 
+#include <errno.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 enum { DROPPED_MAX = 64, UNDONE_MAX = 8 };
 enum { TRUSTED, DROPPED, CA_KINDS };
@@ -88,7 +92,18 @@ static void add_undone(struct tls_history *h, X509_CRL *crl)
     }
 }
 
-/* --------------------------------------------------------------------- file */
+/* Returns a dropped CA that is trusted again, or NULL. */
+static const X509 *find_returned(const struct tls_history *h)
+{
+    for (int i = 0; i < sk_X509_num(h->cas[DROPPED]); i++) {
+        if (tls_has_ca(h->cas[TRUSTED], sk_X509_value(h->cas[DROPPED], i))) {
+            return sk_X509_value(h->cas[DROPPED], i);
+        }
+    }
+    return NULL;
+}
+
+/* -------------------------------------------------------------------- files */
 
 static void read_block(struct tls_history *h, const char *label, const uint8_t *der, long size)
 {
@@ -103,10 +118,9 @@ static void read_block(struct tls_history *h, const char *label, const uint8_t *
     X509_free(ca);
 }
 
-struct tls_history *tls_history_read(const char *path)
+static void read_file(struct tls_history *h, const char *path)
 {
-    struct tls_history *h = new_history();
-    FILE *file = h != NULL ? fopen(path, "re") : NULL;
+    FILE *file = fopen(path, "re");
     char *label = NULL, *header = NULL;
     uint8_t *der = NULL;
     long size = 0;
@@ -120,6 +134,15 @@ struct tls_history *tls_history_read(const char *path)
         fclose(file);
     }
     ERR_clear_error();
+}
+
+struct tls_history *tls_history_read(const char *cas, const char *readmitted)
+{
+    struct tls_history *h = new_history();
+    if (h != NULL) {
+        read_file(h, cas);
+        read_file(h, readmitted);
+    }
     return h;
 }
 
@@ -132,7 +155,7 @@ static bool write_ca(BIO *pem, const char *label, const X509 *ca)
     return good;
 }
 
-bool tls_history_write(const struct tls_history *h, const char *path)
+static bool write_cas(const struct tls_history *h, const char *path)
 {
     BIO *pem = BIO_new(BIO_s_mem());
     bool good = pem != NULL;
@@ -141,13 +164,31 @@ bool tls_history_write(const struct tls_history *h, const char *path)
             good = write_ca(pem, labels[kind], sk_X509_value(h->cas[kind], i));
         }
     }
-    for (int i = 0; good && i < sk_X509_CRL_num(h->undone); i++) {
-        good = PEM_write_bio_X509_CRL(pem, sk_X509_CRL_value(h->undone, i)) == 1;
-    }
-    ERR_clear_error();
     good = good && tls_save(path, pem);
     BIO_free(pem);
     return good;
+}
+
+static bool write_readmitted(const struct tls_history *h, const char *path)
+{
+    if (!tls_history_warns(h)) {
+        return unlink(path) == 0 || errno == ENOENT;
+    }
+    BIO *pem = BIO_new(BIO_s_mem());
+    /* Without the title, the file could be empty, and tls_save() wouldn't create it. */
+    bool good = pem != NULL && BIO_puts(pem, "A record of readmitted certificates\n") > 0;
+    for (int i = 0; good && i < sk_X509_CRL_num(h->undone); i++) {
+        good = PEM_write_bio_X509_CRL(pem, sk_X509_CRL_value(h->undone, i)) == 1;
+    }
+    good = good && tls_save(path, pem);
+    BIO_free(pem);
+    return good;
+}
+
+bool tls_history_write(const struct tls_history *h, const char *cas, const char *readmitted)
+{
+    /* In the other order, a crash in between would look like the operator's acceptance. */
+    return write_readmitted(h, readmitted) && write_cas(h, cas);
 }
 
 /* ------------------------------------------------------------------ changes */
@@ -173,7 +214,7 @@ static bool is_dropped(STACK_OF(X509) * before, int at, STACK_OF(X509) * after)
 static void add_lacking(struct tls_history *h, STACK_OF(X509_CRL) * crls, const struct tls_lists *l)
 {
     for (int i = 0; i < sk_X509_CRL_num(crls); i++) {
-        if (tls_lists_lack(l, sk_X509_CRL_value(crls, i))) {
+        if (tls_lists_compare(l, sk_X509_CRL_value(crls, i)) == TLS_LISTS_LACK_ENTRY) {
             add_undone(h, sk_X509_CRL_value(crls, i));
         }
     }
@@ -221,25 +262,27 @@ struct tls_history *tls_history_accept(const struct tls_history *before)
 
 /* ----------------------------------------------------------------- warnings */
 
-void tls_history_warn(const struct tls_history *h, enum tls_problem kind, const char *path,
-                      char ret_text[TLS_ERROR_MAX])
+bool tls_history_warns(const struct tls_history *h)
 {
+    return sk_X509_CRL_num(h->undone) > 0 || find_returned(h) != NULL;
+}
+
+void tls_history_describe(const struct tls_history *h, enum tls_problem kind,
+                          const char *readmitted, char ret_text[TLS_ERROR_MAX])
+{
+    const X509 *returned = kind == TLS_PROBLEM_RETURNED ? find_returned(h) : NULL;
     char name[TLS_NAMES_MAX] = "";
     if (kind == TLS_PROBLEM_UNDONE && sk_X509_CRL_num(h->undone) > 0) {
         snprintf(ret_text, TLS_ERROR_MAX,
                  "its revocation list lacks entries that an earlier one had, so it admits revoked "
                  "certificates; deliver the current crl.pem, or if you mean to admit them, delete "
                  "%.250s",
-                 path);
-    }
-    for (int i = 0; kind == TLS_PROBLEM_RETURNED && i < sk_X509_num(h->cas[DROPPED]); i++) {
-        const X509 *ca = sk_X509_value(h->cas[DROPPED], i);
-        if (tls_has_ca(h->cas[TRUSTED], ca)) {
-            X509_NAME_oneline(X509_get_subject_name(ca), name, sizeof name);
-            snprintf(ret_text, TLS_ERROR_MAX,
-                     "it admits the certificates of the CA %s, which was dropped; deliver the "
-                     "current ca.pem, or if you mean to admit them, delete %.250s",
-                     name, path);
-        }
+                 readmitted);
+    } else if (returned != NULL) {
+        X509_NAME_oneline(X509_get_subject_name(returned), name, sizeof name);
+        snprintf(ret_text, TLS_ERROR_MAX,
+                 "it admits the certificates of the CA %s, which was dropped; deliver the current "
+                 "ca.pem, or if you mean to admit them, delete %.250s",
+                 name, readmitted);
     }
 }

@@ -122,9 +122,13 @@ bool tls_lists_cover(const struct tls_lists *l, STACK_OF(X509) * chain);
 /* Whether a trusted CA, or a CA above it, has one. */
 bool tls_lists_cover_ca(const struct tls_lists *l, const X509 *ca);
 
-/* Whether `crl` revokes a certificate that the lists of its CA admit, and that may not have
- * expired. */
-bool tls_lists_lack(const struct tls_lists *l, X509_CRL *crl);
+enum tls_comparison {
+    TLS_LISTS_INCLUDE,    /* The lists have all entries of `crl`, or may have pruned them. */
+    TLS_LISTS_LACK_ENTRY, /* The lists admit a certificate that `crl` revokes. */
+    TLS_LISTS_LACK_CA,    /* `crl` has entries, and its CA has no list in use. */
+};
+
+enum tls_comparison tls_lists_compare(const struct tls_lists *l, X509_CRL *crl);
 
 /* Returns a trusted CA that no list covers, or NULL. */
 X509 *tls_lists_unlisted(const struct tls_lists *l);
@@ -137,6 +141,8 @@ struct tls_term tls_lists_term(const struct tls_lists *l);
 
 /* Returns all lists, or NULL if out of memory.  The caller frees the stack and its items. */
 STACK_OF(X509_CRL) * tls_lists_all(const struct tls_lists *l);
+/* The same without the lists that were carried over. */
+STACK_OF(X509_CRL) * tls_lists_from_file(const struct tls_lists *l);
 
 /* ---------------------------------------------------------------- context.c */
 
@@ -144,7 +150,7 @@ enum { TLS_KEEP_OWN = 1 << 0, TLS_KEEP_CAS = 1 << 1, TLS_KEEP_LISTS = 1 << 2 };
 
 struct tls_loading {
     bool mutual;
-    unsigned keep; /* The parts that come from `current` and `earlier`, and not from the files. */
+    unsigned keep; /* The parts that come from `current`, and not from the files. */
     const struct tls_context *current;
     STACK_OF(X509_CRL) * earlier; /* Lists that were in use; may be NULL. */
 };
@@ -198,8 +204,8 @@ struct tls_history;
 
 /* The next three functions return a new history, or NULL if out of memory. */
 
-/* A missing or damaged file gives a history with the items that can be read. */
-struct tls_history *tls_history_read(const char *path);
+/* Missing or damaged files give a history with the items that can be read. */
+struct tls_history *tls_history_read(const char *cas, const char *readmitted);
 /* The history after `c` has replaced a context with the lists `earlier`. */
 struct tls_history *tls_history_next(const struct tls_history *before,
                                      STACK_OF(X509_CRL) * earlier, const struct tls_context *c);
@@ -210,10 +216,12 @@ struct tls_history *tls_history_share(struct tls_history *h); /* Takes NULL. */
 void tls_history_release(struct tls_history *h);              /* Takes NULL. */
 
 /* Returns false, with errno set, on failure. */
-bool tls_history_write(const struct tls_history *h, const char *path);
-/* Describes the problem of this kind, if there is one.  `path` is the history's file. */
-void tls_history_warn(const struct tls_history *h, enum tls_problem kind, const char *path,
-                      char ret_text[TLS_ERROR_MAX]);
+bool tls_history_write(const struct tls_history *h, const char *cas, const char *readmitted);
+
+bool tls_history_warns(const struct tls_history *h);
+/* Describes the problem of this kind, if there is one. */
+void tls_history_describe(const struct tls_history *h, enum tls_problem kind,
+                          const char *readmitted, char ret_text[TLS_ERROR_MAX]);
 
 /* ---------------------------------------------------------------- tickets.c */
 

@@ -353,23 +353,22 @@ static bool is_current(const struct tls_lists *l, const struct revocation_list *
 }
 
 static bool has_entry(const struct tls_lists *l, const struct revocation_list *from,
-                      const ASN1_INTEGER *serial)
+                      const X509_REVOKED *entry)
 {
     bool found = false;
     for (size_t i = 0; i < l->count && !found; i++) {
-        found = X509_CRL_get0_by_serial(l->lists[i].crl, /* ret= */ NULL, serial) != 0 &&
-                is_same_ca(&l->lists[i], from);
+        found = tls_crl_has_entry(l->lists[i].crl, entry) && is_same_ca(&l->lists[i], from);
     }
     return found;
 }
 
-bool tls_lists_lack(const struct tls_lists *l, X509_CRL *crl)
+enum tls_comparison tls_lists_compare(const struct tls_lists *l, X509_CRL *crl)
 {
     const STACK_OF(X509_REVOKED) *entries = X509_CRL_get_REVOKED(crl);
     struct revocation_list other;
     bool is_comparable = false, is_settled = false, lacks = false;
     if (l == NULL || sk_X509_REVOKED_num(entries) <= 0) {
-        return false;
+        return TLS_LISTS_INCLUDE;
     }
     (void)identify(l, crl, &other);
     for (const struct revocation_list *list = l->lists; list < l->lists + l->count; list++) {
@@ -381,11 +380,10 @@ bool tls_lists_lack(const struct tls_lists *l, X509_CRL *crl)
     }
     const int count = is_comparable && !is_settled ? sk_X509_REVOKED_num(entries) : 0;
     for (int i = 0; i < count && !lacks; i++) {
-        lacks = !has_entry(l, &other,
-                           X509_REVOKED_get0_serialNumber(sk_X509_REVOKED_value(entries, i)));
+        lacks = !has_entry(l, &other, sk_X509_REVOKED_value(entries, i));
     }
     AUTHORITY_KEYID_free(other.key_id);
-    return lacks;
+    return lacks ? TLS_LISTS_LACK_ENTRY : is_comparable ? TLS_LISTS_INCLUDE : TLS_LISTS_LACK_CA;
 }
 
 X509 *tls_lists_unlisted(const struct tls_lists *l)
@@ -443,15 +441,29 @@ struct tls_term tls_lists_term(const struct tls_lists *l)
     return first;
 }
 
-STACK_OF(X509_CRL) * tls_lists_all(const struct tls_lists *l)
+/* Returns the first `count` lists. */
+static STACK_OF(X509_CRL) * copy_lists(const struct tls_lists *l, size_t count)
 {
-    const size_t count = l != NULL ? l->count : 0;
     STACK_OF(X509_CRL) *all = sk_X509_CRL_new_reserve(NULL, (int)count);
     for (size_t i = 0; all != NULL && i < count; i++) {
         (void)X509_CRL_up_ref(l->lists[i].crl);
         (void)sk_X509_CRL_push(all, l->lists[i].crl); /* The stack has room. */
     }
     return all;
+}
+
+STACK_OF(X509_CRL) * tls_lists_all(const struct tls_lists *l)
+{
+    return copy_lists(l, l != NULL ? l->count : 0);
+}
+
+STACK_OF(X509_CRL) * tls_lists_from_file(const struct tls_lists *l)
+{
+    size_t count = 0;
+    while (l != NULL && count < l->count && !l->lists[count].carried) {
+        count++;
+    }
+    return copy_lists(l, count);
 }
 
 /* ----------------------------------------------------------------- versions */

@@ -16,7 +16,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { CERT, KEY, CA, CRL, FILES, MEMORY = FILES, HISTORY, PATHS };
+enum { CERT, KEY, CA, CRL, FILES, MEMORY = FILES, CAS, READMITTED, PATHS };
 /* The range of pauses between attempts to load refused files.  Large files take long to
  * load. */
 enum { RETRY_S_MIN = 2, RETRY_S_MAX = 60 };
@@ -49,8 +49,8 @@ struct tls_source {
     unsigned suspected;
     struct tls_context *remembered;
     struct tls_history *history; /* NULL: the source keeps none. */
-    bool has_history_file;       /* This source has written the file `history`. */
-    bool is_saved;               /* The files `memory` and `history` are up to date. */
+    bool has_readmitted_file;    /* That file was written, or should exist from an earlier run. */
+    bool is_saved;               /* tls_source_remember() has nothing to write. */
     bool is_held;                /* See tls_source_follow(). */
 };
 
@@ -142,6 +142,27 @@ static void set_history(struct tls_source *s, struct tls_history *next)
     }
 }
 
+/* Whether the operator has deleted the file that the history's warnings name. */
+static bool is_accepted(const struct tls_source *s)
+{
+    return s->has_readmitted_file && access(s->paths[READMITTED], F_OK) != 0 && errno == ENOENT;
+}
+
+static void accept_history(struct tls_source *s)
+{
+    set_history(s, tls_history_accept(s->history));
+    s->has_readmitted_file = false;
+}
+
+static void read_history(struct tls_source *s)
+{
+    s->history = tls_history_read(s->paths[CAS], s->paths[READMITTED]);
+    s->has_readmitted_file = s->history != NULL && tls_history_warns(s->history);
+    if (is_accepted(s)) {
+        accept_history(s);
+    }
+}
+
 static void use(struct tls_source *s, struct judged next)
 {
     static const unsigned parts[FILES] = {
@@ -214,22 +235,23 @@ static bool is_pending(const struct tls_source *s, size_t file)
 /* Whether `next` revokes more than `current`, drops a CA, or has a different certificate. */
 static bool is_urgent(const struct tls_context *next, const struct tls_context *current)
 {
-    STACK_OF(X509_CRL) *lists = tls_lists_all(next->lists);
+    STACK_OF(X509_CRL) *lists = tls_lists_from_file(next->lists);
     bool urgent = tls_context_lacks_a_ca(next, current) ||
                   (sk_X509_num(next->chain) > 0 &&
                    X509_cmp(sk_X509_value(next->chain, 0), sk_X509_value(current->chain, 0)) != 0);
     for (int i = 0; !urgent && i < sk_X509_CRL_num(lists); i++) {
-        urgent = tls_lists_lack(current->lists, sk_X509_CRL_value(lists, i));
+        urgent =
+            tls_lists_compare(current->lists, sk_X509_CRL_value(lists, i)) != TLS_LISTS_INCLUDE;
     }
     sk_X509_CRL_pop_free(lists, X509_CRL_free);
     ERR_clear_error();
     return urgent;
 }
 
-/* Keeps some parts, and switches to the files of the others, unless that would get this side's
+/* Loads all parts except those in `keep`, and uses them unless that would get this side's
  * certificate refused.  CAs and lists belong together, so they are separated only if that is
  * urgent. */
-static void try_without(struct tls_source *s, unsigned keep)
+static void try_keeping(struct tls_source *s, unsigned keep)
 {
     const unsigned harmless =
         TLS_FLAW_LOST | ((keep & TLS_KEEP_OWN) != 0 ? TLS_FLAW_REVOKED | TLS_FLAWS_SUSPECTED : 0);
@@ -247,13 +269,13 @@ static void try_without(struct tls_source *s, unsigned keep)
 static void try_parts(struct tls_source *s)
 {
     if (is_pending(s, CA) && is_pending(s, CRL) && !s->is_held) {
-        try_without(s, TLS_KEEP_OWN | TLS_KEEP_LISTS);
+        try_keeping(s, TLS_KEEP_OWN | TLS_KEEP_LISTS);
     }
     if (is_pending(s, CA) && is_pending(s, CRL)) {
-        try_without(s, TLS_KEEP_OWN | TLS_KEEP_CAS);
+        try_keeping(s, TLS_KEEP_OWN | TLS_KEEP_CAS);
     }
     if ((is_pending(s, CA) || is_pending(s, CRL)) && (is_pending(s, CERT) || is_pending(s, KEY))) {
-        try_without(s, TLS_KEEP_CAS | TLS_KEEP_LISTS);
+        try_keeping(s, TLS_KEEP_CAS | TLS_KEEP_LISTS);
     }
 }
 
@@ -264,7 +286,7 @@ static int64_t try_files(struct tls_source *s)
     struct judged next = load(s, /* keep= */ 0, s->refusal);
     if (!s->is_held && (next.context == NULL || new_flaws(s, next) != 0) &&
         (is_pending(s, CA) || is_pending(s, CRL))) {
-        try_without(s, TLS_KEEP_OWN); /* The current certificate may then have the same flaws. */
+        try_keeping(s, TLS_KEEP_OWN); /* The current certificate may then have the same flaws. */
     }
     const bool is_good = next.context != NULL && new_flaws(s, next) == 0;
     if (is_good && !s->is_held) {
@@ -296,8 +318,8 @@ static bool copy(const char *text, char **ret_copy)
 struct tls_source *tls_source_open(const struct tls_files *files, const struct tls_needs *needs,
                                    char ret_error[TLS_ERROR_MAX])
 {
-    const char *const paths[PATHS] = {files->cert, files->key,    files->ca,
-                                      files->crl,  files->memory, files->history};
+    const char *const paths[PATHS] = {files->cert,   files->key, files->ca,        files->crl,
+                                      files->memory, files->cas, files->readmitted};
     struct tls_source *s = calloc(1, sizeof *s);
     bool copied = s != NULL;
     for (size_t i = 0; i < PATHS && copied; i++) {
@@ -309,7 +331,9 @@ struct tls_source *tls_source_open(const struct tls_files *files, const struct t
         /* Stat the files before loading them, so that a change in between is noticed later. */
         look_at_files(s, s->tried);
         memcpy(s->seen, s->tried, sizeof s->seen);
-        s->history = s->paths[HISTORY] != NULL ? tls_history_read(s->paths[HISTORY]) : NULL;
+        if (s->paths[CAS] != NULL) {
+            read_history(s);
+        }
         use(s, load(s, /* keep= */ 0, ret_error));
     }
     if (!copied || s->current.context == NULL) {
@@ -376,18 +400,16 @@ struct tls_load *tls_source_begin_update(struct tls_source *s, enum tls_update w
     struct file_version versions[FILES];
     look_at_files(s, versions);
     const bool settled = memcmp(versions, s->seen, sizeof versions) == 0;
-    const bool is_accepted =
-        s->has_history_file && access(s->paths[HISTORY], F_OK) != 0 && errno == ENOENT;
-    const bool changed = when == TLS_UPDATE_ALWAYS || is_accepted ||
-                         memcmp(versions, s->tried, sizeof versions) != 0;
+    const bool accepted = is_accepted(s);
+    const bool changed =
+        when == TLS_UPDATE_ALWAYS || accepted || memcmp(versions, s->tried, sizeof versions) != 0;
     const bool retry = s->refusal[0] != '\0' && (now_s > s->retry_s || now_s < s->refused_s);
     memcpy(s->seen, versions, sizeof versions);
     if ((!changed && !retry) || (when == TLS_UPDATE_SETTLED && !settled)) {
         return NULL;
     }
-    if (is_accepted) {
-        set_history(s, tls_history_accept(s->history));
-        s->has_history_file = false;
+    if (accepted) {
+        accept_history(s);
     }
     struct tls_load *load = malloc(sizeof *load);
     if (load != NULL) {
@@ -406,6 +428,13 @@ uint64_t tls_load_size(const struct tls_load *load)
     uint64_t size = 0;
     for (size_t i = 0; i < FILES; i++) {
         size += load->next.tried[i].size;
+    }
+    /* The lists in use and the undone ones are processed too. */
+    static const size_t saved[] = {MEMORY, READMITTED};
+    for (size_t i = 0; i < sizeof saved / sizeof saved[0]; i++) {
+        struct stat status;
+        const char *path = load->next.paths[saved[i]];
+        size += path != NULL && stat(path, &status) == 0 ? (uint64_t)status.st_size : 0;
     }
     return size;
 }
@@ -452,11 +481,12 @@ bool tls_source_remember(struct tls_source *s)
     if (s->is_saved) {
         return true;
     }
+    s->has_readmitted_file = false;
     /* The history comes first, because until then only `memory` shows what the lists have lost. */
-    if (s->history != NULL && !tls_history_write(s->history, s->paths[HISTORY])) {
+    if (s->history != NULL && !tls_history_write(s->history, s->paths[CAS], s->paths[READMITTED])) {
         return false;
     }
-    s->has_history_file = s->history != NULL;
+    s->has_readmitted_file = s->history != NULL && tls_history_warns(s->history);
     s->is_saved = tls_write_memory(
         s->paths[MEMORY], s->remembered != NULL ? s->remembered->chain : c->chain, c->lists);
     return s->is_saved;
@@ -501,7 +531,7 @@ bool tls_source_problem(const struct tls_source *s, enum tls_problem kind,
     } else if (flaws.bits != 0) {
         tls_describe_flaws(c, flaws, &files, &s->needs, ret_text);
     } else if (s->history != NULL) {
-        tls_history_warn(s->history, kind, s->paths[HISTORY], ret_text);
+        tls_history_describe(s->history, kind, s->paths[READMITTED], ret_text);
     }
     return ret_text[0] != '\0';
 }

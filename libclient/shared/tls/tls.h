@@ -52,9 +52,10 @@ struct tls_files {
      * if `crl` has lost them, and a chain that is less complete than the saved one is
      * reported. */
     const char *memory;
-    /* For a source with `memory`: the file in which it keeps undone revocations and dropped CAs.
-     * Deleting the file ends TLS_PROBLEM_UNDONE and TLS_PROBLEM_RETURNED. */
-    const char *history;
+    /* For a source with `memory`, both or neither: the files in which it keeps the CAs that it has
+     * dropped, and the causes of TLS_PROBLEM_UNDONE and TLS_PROBLEM_RETURNED.  Deleting the second
+     * file ends these problems. */
+    const char *cas, *readmitted;
 };
 
 /* When a certificate or a list is valid, in seconds of Unix time.  An `until_s` of 0 means
@@ -144,7 +145,7 @@ void tls_source_set_needs(struct tls_source *source, const struct tls_needs *nee
  * master while it refuses every client. */
 void tls_source_follow(struct tls_source *source, const struct tls_source *peers);
 
-/* Writes the files `memory` and `history`.  Returns false, with errno set, on failure. */
+/* Writes the files `memory`, `cas` and `readmitted`.  False: it failed, and errno is set. */
 bool tls_source_remember(struct tls_source *source);
 
 /* Returns the context for new connections.  It is borrowed, and valid until the next update. */
@@ -185,7 +186,7 @@ bool tls_source_update(struct tls_source *source, enum tls_update when);
 struct tls_load;
 /* Begins an update.  Returns NULL if there is nothing to load, or no memory. */
 struct tls_load *tls_source_begin_update(struct tls_source *source, enum tls_update when);
-uint64_t tls_load_size(const struct tls_load *load); /* The total size of the files, in bytes. */
+uint64_t tls_load_size(const struct tls_load *load); /* Bytes of the files that it works on. */
 void tls_load_run(struct tls_load *load);
 /* Ends the update, and frees `load`.  Returns what tls_source_update() would. */
 bool tls_source_end_update(struct tls_source *source, struct tls_load *load);

@@ -112,7 +112,7 @@ def _():
         folder.mkdir()
         path = folder / "f"
         for name in ("store.db", "store.db-wal", "store.lock", "ballast", "store.db-journal",
-                     "tls-peers.pem"):
+                     "tls-peers.pem", "tls-peers.cas"):
             fails(1, theirs.lockctl("backup", theirs.folder / name), "a replica's store")
         ok(theirs.lockctl("backup", theirs.folder / "store.db.backup"))
         for _ in range(2):

@@ -41,16 +41,18 @@ static const struct story stories[] = {
     {{{"root other", "root:"}, {"root", "root:"}, {"root other", "root: other:"}}, false, false},
 };
 
-static char memory[64], history[64];
+static char memory[64], cas[64], readmitted[64];
 
 static struct tls_source *start(const char *ca, const char *crl)
 {
     char error[TLS_ERROR_MAX];
     struct tls_files files = files_of("ann", ca, crl);
     snprintf(memory, sizeof memory, "%s/memory", folder);
-    snprintf(history, sizeof history, "%s/history", folder);
+    snprintf(cas, sizeof cas, "%s/cas", folder);
+    snprintf(readmitted, sizeof readmitted, "%s/readmitted", folder);
     files.memory = memory;
-    files.history = history;
+    files.cas = cas;
+    files.readmitted = readmitted;
     struct tls_source *source = tls_source_open(&files, /* needs= */ NULL, error);
     assert_true(source != NULL && tls_source_remember(source));
     return source;
@@ -59,13 +61,15 @@ static struct tls_source *start(const char *ca, const char *crl)
 static void stop(struct tls_source *source)
 {
     tls_source_close(source);
-    assert_true(unlink(memory) == 0 && unlink(history) == 0);
+    assert_int_equal(unlink(memory), 0);
+    (void)unlink(cas);
+    (void)unlink(readmitted);
 }
 
 static bool has(const struct tls_source *source, enum tls_problem kind)
 {
     char text[TLS_ERROR_MAX];
-    return tls_source_problem(source, kind, text) && strstr(text, history) != NULL;
+    return tls_source_problem(source, kind, text) && strstr(text, readmitted) != NULL;
 }
 
 /* Changes the files while the source is open, or else between two starts. */
@@ -113,8 +117,12 @@ static void a_warning_outlasts_restarts_until_its_file_is_deleted(void **state)
             source = restart(source, story);
             expect(source, story, /* is_accepted= */ false);
             assert_false(tls_source_update(source, TLS_UPDATE_SETTLED));
-            assert_true(unlink(history) == 0 && tls_source_update(source, TLS_UPDATE_SETTLED));
-            expect(source, story, /* is_accepted= */ true);
+            const bool warns = story->is_undone || story->has_returned;
+            assert_int_equal(unlink(readmitted) == 0, warns);
+            if (!restarts) {
+                assert_int_equal(tls_source_update(source, TLS_UPDATE_SETTLED), warns);
+                expect(source, story, /* is_accepted= */ true);
+            }
             source = restart(source, story);
             expect(source, story, /* is_accepted= */ true);
             stop(source);
@@ -127,12 +135,15 @@ static void accepting_an_old_list_forgets_no_dropped_ca(void **state)
     (void)state;
     static const struct story story = {
         .steps = {{"root older", "root:amy older:"}, {"root", "root:+old"}}};
-    struct tls_source *source = play(&story, /* restarts= */ false);
-    assert_true(unlink(history) == 0 && tls_source_update(source, TLS_UPDATE_SETTLED));
-    tls_source_close(source);
-    source = start("root older", "root:+old older:");
-    assert_true(has(source, TLS_PROBLEM_RETURNED) && !has(source, TLS_PROBLEM_UNDONE));
-    stop(source);
+    for (int is_running = 0; is_running < 2; is_running++) {
+        struct tls_source *source = play(&story, /* restarts= */ false);
+        assert_int_equal(unlink(readmitted), 0);
+        assert_true(!is_running || tls_source_update(source, TLS_UPDATE_SETTLED));
+        tls_source_close(source);
+        source = start("root older", "root:+old older:");
+        assert_true(has(source, TLS_PROBLEM_RETURNED) && !has(source, TLS_PROBLEM_UNDONE));
+        stop(source);
+    }
 }
 
 static void a_truncated_history_prevents_no_start(void **state)
@@ -142,9 +153,33 @@ static void a_truncated_history_prevents_no_start(void **state)
         .steps = {{"root older", "root:amy older:"}, {"root", "root:+old"}}};
     for (off_t size = 0; size < 1500; size += 100) {
         struct tls_source *source = play(&story, /* restarts= */ false);
-        assert_int_equal(truncate(history, size), 0);
+        assert_true(truncate(cas, size) == 0 && truncate(readmitted, size) == 0);
         source = restart(source, &story);
         assert_false(has(source, TLS_PROBLEM_RETURNED));
+        stop(source);
+    }
+}
+
+static void a_port_without_cas_is_loaded_once(void **state)
+{
+    (void)state;
+    struct tls_source *source = start(/* ca= */ NULL, /* crl= */ NULL);
+    assert_false(tls_source_update(source, TLS_UPDATE_SETTLED));
+    stop(source);
+}
+
+/* The size decides whether a load may run on the event loop. */
+static void the_size_of_a_load_includes_the_earlier_lists(void **state)
+{
+    (void)state;
+    const char *const saved[] = {memory, readmitted};
+    EACH(path, saved)
+    {
+        struct tls_source *source = play(&stories[0], /* restarts= */ false);
+        assert_int_equal(truncate(*path, TLS_FILE_MAX), 0);
+        struct tls_load *load = tls_source_begin_update(source, TLS_UPDATE_ALWAYS);
+        assert_true(tls_load_size(load) > TLS_FILE_MAX);
+        (void)tls_source_end_update(source, load);
         stop(source);
     }
 }
@@ -155,6 +190,8 @@ int main(void)
         cmocka_unit_test(a_warning_outlasts_restarts_until_its_file_is_deleted),
         cmocka_unit_test(accepting_an_old_list_forgets_no_dropped_ca),
         cmocka_unit_test(a_truncated_history_prevents_no_start),
+        cmocka_unit_test(a_port_without_cas_is_loaded_once),
+        cmocka_unit_test(the_size_of_a_load_includes_the_earlier_lists),
     };
     return cmocka_run_group_tests(tests, pki_open, pki_close);
 }

@@ -207,6 +207,7 @@ static void one_bad_file_delays_nothing_in_the_others(void **state)
     } rows[] = {
         {{"ann", "other", "root:amy other:"}, "ann", "amy", "was revoked"},
         {{"ann", "other", "other:eve"}, "ann", "eve", "was revoked"},
+        {{"ann", "other", "root: other: mid:bob"}, "ann", "bob mid", "was revoked"},
         {{"ann", "ann.key", "root:amy other:"}, "ann", "amy", "was revoked"},
         {{"amy", "other", "root:ann other:"}, "amy", "ann", "was revoked"},
         {{"amy", "other", "root:amy other:"}, "ann", "amy", "was revoked"},
@@ -235,6 +236,19 @@ static void one_bad_file_delays_nothing_in_the_others(void **state)
         assert_true(uses(source, "ann") && fits(problem_of(source), ""));
         tls_source_close(source);
     }
+}
+
+static void a_renewal_beside_a_bad_list_revives_no_list_of_a_dropped_ca(void **state)
+{
+    (void)state;
+    struct tls_list_versions versions = {.count = 0};
+    struct tls_source *source =
+        start((struct set){"ann", "root other", "root: other:eve"}, &peer, false);
+    change(source, (struct set){"ann", "root", "root:"});
+    change(source, (struct set){"amy", "root", "root:+forged"});
+    tls_context_note_lists(tls_source_context(source), &versions);
+    assert_true(uses(source, "amy") && versions.count == 1);
+    tls_source_close(source);
 }
 
 static void a_port_that_waits_for_the_replicas_ca_uses_new_lists(void **state)
@@ -400,6 +414,7 @@ int main(void)
         cmocka_unit_test(a_bad_certificate_delays_no_revocation),
         cmocka_unit_test(a_lost_list_delays_no_revocation),
         cmocka_unit_test(one_bad_file_delays_nothing_in_the_others),
+        cmocka_unit_test(a_renewal_beside_a_bad_list_revives_no_list_of_a_dropped_ca),
         cmocka_unit_test(a_port_that_waits_for_the_replicas_ca_uses_new_lists),
         cmocka_unit_test(a_replica_entry_revokes_the_earlier_certificates_with_its_uri),
         cmocka_unit_test(a_start_compares_the_chain_with_the_last_good_one),
