@@ -64,7 +64,17 @@ void health_add_group_revocations(struct health *h, const struct health_group *g
                                   const struct wire_status *master)
 {
     for (const struct health_cell *c = group->cells; c < group->cells + group->count; c++) {
-        if (c->is_listed && c->status != NULL && lag_behind(master, c->status) == LAG_LIST) {
+        const enum lag lag =
+            c->is_listed && c->status != NULL ? lag_behind(master, c->status) : LAG_NONE;
+        if (lag == LAG_CA) {
+            health_add(h, 0,
+                       "it trusts a CA that the cell %s doesn't; unless you intend that, one of "
+                       "them has missed a step of a CA change: run lockctl setup --update for both "
+                       "and deliver their folders, or copy the current files to their hosts",
+                       c->name);
+            return;
+        }
+        if (lag == LAG_LIST) {
             health_add(h, 0,
                        "it has an older revocation list than the cell %s, and may admit revoked "
                        "certificates: run lockctl setup --update for it and deliver its folders, "

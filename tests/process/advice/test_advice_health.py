@@ -2,6 +2,7 @@
 """What lockctl health advises for one cell makes the problem go away."""
 
 import html
+import pathlib
 import re
 import shutil
 import struct
@@ -251,7 +252,7 @@ def _():
         wait_clean(cell, 2)
 
 
-@case("a port without TLS gets it, and a cell of a group gets the revocations that it has missed")
+@case("a port without TLS gets it, and a cell of a group gets the lists and CAs that it has missed")
 def _():
     with Cell(count=1, plain=True) as cell, Authority() as authority:
         replica, = cell.replicas
@@ -267,7 +268,8 @@ def _():
         west = group["west"].replicas[0]
         current, own = protection.authority().folder / "crl.pem", group["west"].folder / "crl.pem"
         shutil.copy(current, own)
-        files = {**west.config()["tls"], "crl": str(own)}
+        cas = pathlib.Path(shutil.copy(protection.authority().ca, own.parent))
+        files = {**west.config()["tls"], "crl": str(own), "ca": str(cas)}
         west.write_config(tls=files, peer_tls=files)
         group.form()
         protection.authority().client("leaver")
@@ -276,6 +278,14 @@ def _():
         shutil.copy(current, own)
         wait_for("equal lists",
                  lambda: b"revocation" not in group.root.admin("health", "--group").stdout)
+
+        with Authority() as old:
+            own.write_text(own.read_text() + (old.folder / "crl.pem").read_text())
+            cas.write_text(cas.read_text() + old.ca.read_text())
+        told(lambda: group.root.admin("health", "--group"), "it trusts a CA that the cell")
+        shutil.copy(protection.authority().ca, cas)
+        shutil.copy(current, own)
+        wait_for("equal CAs", lambda: b" CA" not in group.root.admin("health", "--group").stdout)
 
 
 @case("an unfinished import of znodes is aborted, and ZooKeeper's clients are served again")

@@ -78,6 +78,10 @@ static const struct row rows[] = {
     {"the same revocations", FINE, .east = {LIST(1000)}, .west = {LIST(1000)}},
     {"a missed revocation", HEALTH_HEALTHY, HEALTH_HEALTHY, HEALTH_CELL_HEALTHY,
      "older revocation list than the cell east", .east = {LIST(2000)}, .west = {LIST(1000)}},
+    {"a missed drop of a CA", HEALTH_HEALTHY, HEALTH_HEALTHY, HEALTH_CELL_HEALTHY,
+     "trusts a CA that the cell east doesn't", .east = {LIST(1000)},
+     .west = {.revocation_lists = (const struct wire_revocation_list[]){{1, 1000, 0}, {2, 0, 0}},
+              .revocation_lists_count = 2}},
 };
 
 struct scene {
