@@ -358,6 +358,19 @@ check_dropped_have_left() {
     done
 }
 
+# lockctl setup can't revoke a replica that was added after its folder was copied.
+warn_of_unknown_replicas() {
+    last_id=$(sed -n 's/^last_id=\([0-9]\{1,5\}\)\r\{0,1\}$/\1/p' "$manifest")
+    [ -f "$files/lockd.json" ] || return 0
+    sed -n 's/^ *"\([0-9]\{1,5\}\)": ".*/\1/p' "$files/lockd.json" | while read -r id; do
+        [ "$id" -le "${last_id:-$id}" ] ||
+            echo "lockd-install: warning: $folder comes from an old copy DIR of the cell's" \
+                "folder, which doesn't know replica $id. Set last_id in DIR/cell.json to at" \
+                "least $id. When that replica has left the cell, revoke it and deliver again:" \
+                "lockctl cert --dir DIR/tls revoke lockd://$cell/replica/$id" >&2
+    done
+}
+
 # During a change of the CA, each step must be complete on all machines before the next begins.
 check_others_agree() {
     cmp -s "$stage/ca.pem" "$files/ca.pem" && cmp -s "$stage/replica.pem" "$files/replica.pem" &&
@@ -643,6 +656,7 @@ recorded=$(cat "$files/has-store" 2>/dev/null) || true
 if has_store "$store" && { [ "$recorded" = "$own" ] || [ -n "$existing" ]; }; then
     fresh='' ran=yes
 fi
+[ -z "$known" ] || warn_of_unknown_replicas
 install_files
 has_store "$store" || make_store
 if [ "$recorded" != "$own" ]; then

@@ -460,6 +460,45 @@ def _():
         ok(site.admin(asks[-1]))
 
 
+@case("a replica's removal in one copy of the folder reaches the other copies by merge-crl")
+def _():
+    with new_site() as site:
+        # The dates of certificates count seconds.
+        ok(site.shell("lockctl setup a 10.0.0.1 10.0.0.2; cp -r a early; cp -r a late;"
+                      "lockctl setup --dir early --remove 10.0.0.2; lockctl setup --dir a --renew;"
+                      "sleep 1; lockctl setup --dir late --remove 10.0.0.2"))
+        fails(CONFLICT, site.shell("lockctl cert --dir early/tls check-crl late/tls/crl.pem"))
+        ok(site.shell("lockctl cert --dir a/tls merge-crl early/tls/crl.pem"))
+        ok(setup(site, "--update"))
+        for copy in ("late", "early"):
+            ok(site.shell(f"lockctl cert --dir a/tls merge-crl {copy}/tls/crl.pem"))
+            fails(CONFLICT, setup(site, "--update"), "is missing or revoked")
+
+        ok(site.shell("lockctl setup b 10.0.0.1 10.0.0.2; cp -r b old;"
+                      "lockctl cert --dir b/tls new-ca; lockctl setup --dir b --update;"
+                      "lockctl setup --dir b --renew; sleep 1;"
+                      "lockctl setup --dir old --remove 10.0.0.2;"
+                      "lockctl cert --dir b/tls merge-crl old/tls/crl.pem"))
+        fails(CONFLICT, site.shell("lockctl setup --dir b --update"), "is missing or revoked")
+
+
+@case("a replica that an old copy of the folder doesn't know is named, and revoked by its URI")
+def _():
+    with running(1) as site:
+        machine, = site.machines
+        ok(site.shell(f"cp -r a old; lockctl setup --dir a --add {site.address}:7409"))
+        install(machine)
+        ask = "lockctl --cert new/tls/replica-2.pem --key new/tls/replica-2.key whoami"
+        ok(site.shell("mv a new; mv old a; sleep 1; lockctl setup --dir a --update"))
+        ok(site.admin(ask))
+        said = machine.try_install().stderr.decode()
+        assert "doesn't know replica 2" in said, said
+        for wrong in ("a/replica/", "a/replica/2x", "a/replica/65536", "a/2", "/replica/2"):
+            fails(OTHER, site.shell(f"lockctl cert --dir a/tls revoke lockd://{wrong}"), "the form")
+        follow(site, ok(site.shell(command(said, "lockctl cert", DIR="a"))))
+        wait_for("the refusal", lambda: b"revoked" in site.admin(ask).stderr)
+
+
 @case("a replica that has missed its restart after a takeover is named until it restarts")
 def _():
     with new_site() as site:
@@ -516,7 +555,7 @@ def _():
 
 
 def delete_named_files(site, said):
-    ok(site.shell("rm " + " ".join(re.findall(r"delete (\S+-history.pem)", said))))
+    ok(site.shell("rm " + " ".join(re.findall(r"delete (\S+\.readmitted)", said))))
 
 
 @case("old files that admit a revoked client or a dropped CA are named until that is accepted")

@@ -228,11 +228,26 @@ static enum exit_code write_lists(const struct maker *m)
     if (!cert_folder_write_lists(&m->folder)) {
         return EXIT_OTHER;
     }
-    const int count = cert_folder_count_revoked(&m->folder);
-    printf("%s/crl.pem lists %d revoked certificate%s\n", m->folder.dir, count,
-           count == 1 ? "" : "s");
+    const int count = cert_folder_count_revoked(&m->folder, /* replicas= */ false);
+    const bool has_replicas = cert_folder_count_revoked(&m->folder, /* replicas= */ true) > 0;
+    printf("%s/crl.pem lists %d revoked certificate%s%s\n", m->folder.dir, count,
+           count == 1 ? "" : "s", has_replicas ? ", and revokes replicas by name" : "");
     print_delivery(m, "crl.pem");
     return EXIT_DONE;
+}
+
+/* Revokes the replica of a URI lockd://CELL/replica/ID. */
+static bool revoke_uri(struct maker *m, const char *uri)
+{
+    char cell[CERT_CELL_MAX_BYTES + 1] = "";
+    int end = 0;
+    uint64_t id = 0;
+    (void)sscanf(uri, "lockd://%63[^/]/replica/%n", cell, &end);
+    if (end == 0 || !parse_number(uri + end, &id) || id == 0 || id > UINT16_MAX) {
+        print_error(m->ctl, uri, "a replica's URI has the form lockd://CELL/replica/ID");
+        return false;
+    }
+    return cert_check_cell(m->ctl, cell) && cert_revoke_replica(&m->folder, cell, (uint16_t)id);
 }
 
 static enum exit_code revoke_files(struct maker *m, char **arguments)
@@ -247,7 +262,9 @@ static enum exit_code revoke_files(struct maker *m, char **arguments)
     }
     bool good = cert_folder_load(&m->folder) && cert_folder_load_lists(&m->folder);
     for (char **path = arguments; good && *path != NULL; path++) {
-        good = cert_revoke_file(&m->folder, *path, m->superseded);
+        good = strncmp(*path, "lockd://", strlen("lockd://")) == 0
+                   ? revoke_uri(m, *path)
+                   : cert_revoke_file(&m->folder, *path, m->superseded);
     }
     return good ? write_lists(m) : EXIT_OTHER;
 }
@@ -341,7 +358,9 @@ const struct command cert_command = {
                        "data, but can't vote, forward clients or change a group"},
               {.verb = "client", .operands = "NAME",
                .help = "create client-NAME.pem and .key, for lockctl --cert and --key"},
-              {.verb = "revoke", .operands = "FILE...", .help = "add certificates to crl.pem"},
+              {.verb = "revoke", .operands = "FILE...",
+               .help = "add certificates to crl.pem; lockd://CELL/replica/ID stands for all "
+                       "that this replica has had"},
               {.verb = "new-ca", .operands = "",
                .help = "add a second CA to ca.pem, ca.key and crl.pem; it signs all later "
                        "certificates, and those of the old CA stay valid"},

@@ -4,6 +4,8 @@
  */
 #include "tools/lockctl/commands/cert/certificate.h"
 
+#include "libclient/shared/tls/crl.h"
+
 #include <openssl/rand.h>
 #include <openssl/x509v3.h>
 #include <stdio.h>
@@ -122,12 +124,15 @@ static bool add_revoked(X509_CRL *crl, const ASN1_INTEGER *serial, const ASN1_TI
     return good;
 }
 
-static bool set_revoked(X509_CRL *crl, const ASN1_INTEGER *serial, ASN1_TIME *date)
+/* Adds an entry, or moves an existing one to `date` if that is later. */
+static bool set_revoked(X509_CRL *crl, const ASN1_INTEGER *serial, const ASN1_TIME *date)
 {
     X509_REVOKED *entry = NULL;
-    return X509_CRL_get0_by_serial(crl, &entry, serial) == 1
-               ? X509_REVOKED_set_revocationDate(entry, date) == 1
-               : add_revoked(crl, serial, date);
+    if (X509_CRL_get0_by_serial(crl, &entry, serial) != 1) {
+        return add_revoked(crl, serial, date);
+    }
+    return ASN1_TIME_compare(X509_REVOKED_get0_revocationDate(entry), date) >= 0 ||
+           X509_REVOKED_set_revocationDate(entry, (ASN1_TIME *)date) == 1;
 }
 
 /* Numbers the revocation list.  RFC 5280 requires a number that grows with each list. */
@@ -191,12 +196,16 @@ X509_CRL *certificate_merge(const struct certificate *ca, X509_CRL *before, X509
 {
     const STACK_OF(X509_REVOKED) *entries = X509_CRL_get_REVOKED(other);
     X509_CRL *both = X509_CRL_dup(before);
+    const bool is_own = X509_CRL_verify(other, ca->key) == 1;
     bool good = both != NULL;
     for (int i = 0; good && i < sk_X509_REVOKED_num(entries); i++) {
         const X509_REVOKED *entry = sk_X509_REVOKED_value(entries, i);
-        if (X509_CRL_get0_by_serial(before, NULL, X509_REVOKED_get0_serialNumber(entry)) == 0) {
-            good = add_revoked(both, X509_REVOKED_get0_serialNumber(entry),
-                               X509_REVOKED_get0_revocationDate(entry));
+        const ASN1_INTEGER *serial = X509_REVOKED_get0_serialNumber(entry);
+        const ASN1_TIME *date = X509_REVOKED_get0_revocationDate(entry);
+        if ((is_own || tls_crl_is_replica_entry(entry)) && !tls_crl_has_entry(before, entry)) {
+            /* A lookup in `both` sorts it, which is too slow for each of many entries. */
+            good = tls_crl_is_replica_entry(entry) ? set_revoked(both, serial, date)
+                                                   : add_revoked(both, serial, date);
         }
     }
     /* Without a signature, a copy would be made from the encoding that lacks the new entries. */

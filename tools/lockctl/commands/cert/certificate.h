@@ -33,11 +33,11 @@ bool certificate_make(const struct certificate *ca, const char *name, const char
                       bool serves, int days, struct certificate *ret_certificate);
 
 /* Returns a new revocation list with the entries of `before`, which may be NULL, and with
- * an entry for `serial`, unless that is NULL.  The entry's date is that at which a certificate
- * would begin that is made now. */
+ * an entry for `serial`, unless that is NULL.  The entry is backdated like a new certificate. */
 X509_CRL *certificate_revoke(const struct certificate *ca, const X509_CRL *before,
                              const ASN1_INTEGER *serial);
-/* Returns a new revocation list with the entries of both lists. */
+/* Returns a new revocation list with the entries of both lists.  If `other` is from a different CA,
+ * only its replica entries are added. */
 X509_CRL *certificate_merge(const struct certificate *ca, X509_CRL *before, X509_CRL *other);
 
 #endif

@@ -436,7 +436,9 @@ bool cert_folder_revoke(struct cert_folder *f, const char *path, X509 *revoked)
                     f->dir);
         return false;
     }
-    return cert_folder_is_revoked(f, revoked) ||
+    /* Older replicas need this entry even if a replica entry covers the certificate. */
+    X509_CRL *list = OPENSSL_sk_value(f->items[CERT_LIST], at);
+    return X509_CRL_get0_by_cert(list, /* ret= */ NULL, revoked) != 0 ||
            add_entry(f, path, ca, at, X509_get0_serialNumber(revoked));
 }
 
@@ -461,17 +463,10 @@ bool cert_folder_revoke_own(struct cert_folder *folder, X509 *revoked)
            cert_folder_revoke(folder, folder->dir, revoked);
 }
 
-bool cert_folder_merge_list(struct cert_folder *folder, X509_CRL *other)
+/* `at` is the index of the CA's list, or -1 if `other` becomes that list. */
+static bool merge_into(struct cert_folder *folder, struct certificate ca, int at, X509_CRL *other)
 {
-    struct certificate ca = folder->newest;
-    for (int at = 1; ca.x509 != NULL && X509_CRL_verify(other, ca.key) != 1; at++) {
-        ca = own_ca(folder, at);
-    }
-    if (ca.x509 == NULL) {
-        return true;
-    }
     OPENSSL_STACK **lists = &folder->items[CERT_LIST];
-    const int at = find_list(folder, ca);
     X509_CRL *merged =
         certificate_merge(&ca, at >= 0 ? OPENSSL_sk_value(*lists, at) : other, other);
     if (merged == NULL) {
@@ -482,12 +477,27 @@ bool cert_folder_merge_list(struct cert_folder *folder, X509_CRL *other)
     return insert(folder, lists, CERT_LIST, merged, at);
 }
 
+bool cert_folder_merge_list(struct cert_folder *folder, X509_CRL *other)
+{
+    struct certificate signer = folder->newest;
+    for (int i = 1; signer.x509 != NULL && X509_CRL_verify(other, signer.key) != 1; i++) {
+        signer = own_ca(folder, i);
+    }
+    bool good = true;
+    /* The copy in which a replica was removed may have lacked the other CA. */
+    for (int i = 0; good && signer.x509 != NULL && own_ca(folder, i).x509 != NULL; i++) {
+        const struct certificate ca = own_ca(folder, i);
+        const int at = find_list(folder, ca);
+        good = (at < 0 && ca.x509 != signer.x509) || merge_into(folder, ca, at, other);
+    }
+    return good;
+}
+
 bool cert_folder_is_revoked(const struct cert_folder *folder, X509 *x509)
 {
     const OPENSSL_STACK *lists = folder->items[CERT_LIST];
-    X509_REVOKED *entry = NULL;
     for (int i = 0; i < OPENSSL_sk_num(lists); i++) {
-        if (X509_CRL_get0_by_cert(OPENSSL_sk_value(lists, i), &entry, x509) != 0) {
+        if (tls_crl_names(OPENSSL_sk_value(lists, i), x509)) {
             return true;
         }
     }
@@ -499,14 +509,14 @@ bool cert_folder_write_lists(const struct cert_folder *folder)
     return save(folder, CERT_LIST);
 }
 
-int cert_folder_count_revoked(const struct cert_folder *folder)
+int cert_folder_count_revoked(const struct cert_folder *folder, bool replicas)
 {
     int count = 0;
     for (int i = 0; i < OPENSSL_sk_num(folder->items[CERT_LIST]); i++) {
         const STACK_OF(X509_REVOKED) *entries =
             X509_CRL_get_REVOKED(OPENSSL_sk_value(folder->items[CERT_LIST], i));
         for (int k = 0; k < sk_X509_REVOKED_num(entries); k++) {
-            count += !tls_crl_is_replica_entry(sk_X509_REVOKED_value(entries, k));
+            count += tls_crl_is_replica_entry(sk_X509_REVOKED_value(entries, k)) == replicas;
         }
     }
     return count;

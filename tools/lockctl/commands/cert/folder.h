@@ -82,10 +82,12 @@ bool cert_folder_revoke(struct cert_folder *f, const char *path, X509 *revoked);
 bool cert_folder_revoke_own(struct cert_folder *folder, X509 *revoked);
 /* Adds a replica entry (see crl.h) to the list of each CA whose key is here, in memory. */
 bool cert_folder_revoke_replica(struct cert_folder *f, const char *uri);
-/* Adds the entries of `other` to the list of its CA, in memory, if that CA's key is here. */
+/* Adds the entries of `other` to the list of its CA, in memory, if that CA's key is here.
+ * Replica entries are added to the other CA's list too. */
 bool cert_folder_merge_list(struct cert_folder *folder, X509_CRL *other);
 bool cert_folder_is_revoked(const struct cert_folder *folder, X509 *x509);
 bool cert_folder_write_lists(const struct cert_folder *folder);
-int cert_folder_count_revoked(const struct cert_folder *folder);
+/* Counts the replica entries of all lists, or their other entries. */
+int cert_folder_count_revoked(const struct cert_folder *folder, bool replicas);
 
 #endif

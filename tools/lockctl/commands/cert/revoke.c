@@ -196,9 +196,7 @@ static int count_readmitted(const struct cert_folder *f, X509_CRL *other)
         }
         const bool pruned = tls_crl_may_be_pruned(list, other, ca);
         for (int k = sk_X509_REVOKED_num(lacking) - 1; k >= 0; k--) {
-            const ASN1_INTEGER *serial =
-                X509_REVOKED_get0_serialNumber(sk_X509_REVOKED_value(lacking, k));
-            if (pruned || X509_CRL_get0_by_serial(list, NULL, serial) != 0) {
+            if (pruned || tls_crl_has_entry(list, sk_X509_REVOKED_value(lacking, k))) {
                 (void)sk_X509_REVOKED_delete(lacking, k);
             }
         }

@@ -302,7 +302,7 @@ static bool write_manifest(const struct folders *f, const char *folder,
             f->plan.cell, f->plan.id, f->plan.version, r->id, r->instance,
             r->joins ? "yes" : "no", plan_address(&r->host, 0, address));
     put_endpoints(t.file, &f->plan, /* only_voters= */ false);
-    fputc('\n', t.file);
+    fprintf(t.file, "\nlast_id=%u\n", f->plan.last_id);
     if (r->own != NULL) {
         fputs("existing=yes\n", t.file);
         put_issued(t.file, r);
