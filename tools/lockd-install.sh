@@ -352,6 +352,10 @@ is_kept() {
 check_dropped_have_left() {
     ! cmp -s "$stage/crl.pem" "$files/crl.pem" || return 0
     for id in $(ask_members | replica_ids); do
+        [ "$id" -le "${last_id:-$id}" ] ||
+            die "$folder doesn't know replica $id, which is running, so it comes from an old" \
+                "copy of the cell's folder. Repeat there the lockctl setup --add and --remove" \
+                "commands since the copy; or use --force"
         is_kept "$id" ||
             die "$folder drops replica $id, which is still running. First take it out of the cell" \
                 "with lockctl member remove or replace, and stop it; or use --force"
@@ -360,13 +364,13 @@ check_dropped_have_left() {
 
 # lockctl setup can't revoke a replica that was added after its folder was copied.
 warn_of_unknown_replicas() {
-    last_id=$(sed -n 's/^last_id=\([0-9]\{1,5\}\)\r\{0,1\}$/\1/p' "$manifest")
     [ -f "$files/lockd.json" ] || return 0
     sed -n 's/^ *"\([0-9]\{1,5\}\)": ".*/\1/p' "$files/lockd.json" | while read -r id; do
         [ "$id" -le "${last_id:-$id}" ] ||
             echo "lockd-install: warning: $folder comes from an old copy DIR of the cell's" \
-                "folder, which doesn't know replica $id. Set last_id in DIR/cell.json to at" \
-                "least $id. When that replica has left the cell, revoke it and deliver again:" \
+                "folder, which doesn't know replica $id. If that replica is a member, repeat" \
+                "in DIR the lockctl setup --add and --remove commands since the copy. Otherwise" \
+                "set last_id in DIR/cell.json to at least $id, and revoke the replica:" \
                 "lockctl cert --dir DIR/tls revoke lockd://$cell/replica/$id" >&2
     done
 }
@@ -618,6 +622,8 @@ unit=lockd@$instance
 files=$root/etc/lockd/$instance
 config=$files.json
 existing=$(sed -n 's/^existing=yes.*/yes/p' "$manifest")
+# Folders of 0.4.0 lack this field.
+last_id=$(sed -n 's/^last_id=\([0-9]\{1,5\}\)\r\{0,1\}$/\1/p' "$manifest")
 # The packages' unit lockd is lockd@lockd under a shorter name.
 [ -z "$existing" ] || [ "$instance" != lockd ] || is_active || unit=lockd
 
@@ -638,6 +644,7 @@ fi
 [ -n "$force" ] || [ ! -f "$files/manifest" ] || check_not_older
 [ -n "$known" ] || check_place_is_free
 [ -n "$known$force" ] || check_ports_are_free
+[ -z "$known" ] || warn_of_unknown_replicas
 [ -n "$force" ] || check_readmits_nobody
 if has_store "$store"; then
     [ -z "$backup" ] || die "$store already has a store; a backup can't be restored over one"
@@ -656,7 +663,6 @@ recorded=$(cat "$files/has-store" 2>/dev/null) || true
 if has_store "$store" && { [ "$recorded" = "$own" ] || [ -n "$existing" ]; }; then
     fresh='' ran=yes
 fi
-[ -z "$known" ] || warn_of_unknown_replicas
 install_files
 has_store "$store" || make_store
 if [ "$recorded" != "$own" ]; then

@@ -27,11 +27,15 @@ ASN1_INTEGER *tls_crl_replica_serial(const char *uri)
     return serial;
 }
 
-bool tls_crl_is_replica_entry(const X509_REVOKED *entry)
+bool tls_crl_is_replica_serial(const ASN1_INTEGER *serial)
 {
-    const ASN1_INTEGER *serial = X509_REVOKED_get0_serialNumber(entry);
     return ASN1_STRING_length(serial) == SERIAL_BYTES &&
            memcmp(ASN1_STRING_get0_data(serial), mark, sizeof mark) == 0;
+}
+
+bool tls_crl_is_replica_entry(const X509_REVOKED *entry)
+{
+    return tls_crl_is_replica_serial(X509_REVOKED_get0_serialNumber(entry));
 }
 
 bool tls_crl_has_entry(X509_CRL *crl, const X509_REVOKED *entry)

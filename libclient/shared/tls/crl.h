@@ -16,6 +16,7 @@
 /* Returns the serial number of the replica entry for `uri`, which the caller frees, or NULL if out
  * of memory. */
 ASN1_INTEGER *tls_crl_replica_serial(const char *uri);
+bool tls_crl_is_replica_serial(const ASN1_INTEGER *serial);
 bool tls_crl_is_replica_entry(const X509_REVOKED *entry);
 
 /* Whether the list revokes all that an entry of another list of its CA does. */

@@ -6,7 +6,6 @@ import json
 import re
 import shutil
 import signal
-import time
 
 from harness.advice import command, told
 from harness.cell import FIRM
@@ -315,7 +314,7 @@ def _():
         settings.write_text('{"clients_max": 99}', encoding="utf-8-sig")
         for repair in ("--renew", "--remove h2"):
             ok(site.shell("lockctl cert --dir a/tls revoke a/tls/replica-2.pem"))
-            told(setup(site, "--update"), "is missing or revoked; give it a new one")
+            told(setup(site, "--update"), "is missing or revoked; if the host has left")
             ok(setup(site, repair))
             ok(setup(site, "--update"))
         (site.folder / "a/h3").chmod(0o500)
@@ -451,35 +450,39 @@ def _():
         sockets = ",".join(f"unix:{machine.store}/lockd.sock" for machine in site.machines)
         ok(site.shell(f"lockctl --endpoints {sockets} member remove 2"))
         lost.stop()
-        time.sleep(1)  # The dates of certificates count seconds.
         ok(setup(site, f"--remove {lost.host}"))
         install(kept)
         for ask in asks:
             wait_for("the refusal", lambda x=ask: b"revoked" in site.admin(x).stderr)
-        ok(site.shell("lockctl cert --dir newer replica a 2 10.0.0.9"))
+        ok(site.shell("lockctl cert --dir tls replica a 2 10.0.0.9; cp tls/replica-2.* newer"))
         ok(site.admin(asks[-1]))
 
 
 @case("a replica's removal in one copy of the folder reaches the other copies by merge-crl")
 def _():
     with new_site() as site:
-        # The dates of certificates count seconds.
         ok(site.shell("lockctl setup a 10.0.0.1 10.0.0.2; cp -r a early; cp -r a late;"
                       "lockctl setup --dir early --remove 10.0.0.2; lockctl setup --dir a --renew;"
-                      "sleep 1; lockctl setup --dir late --remove 10.0.0.2"))
-        fails(CONFLICT, site.shell("lockctl cert --dir early/tls check-crl late/tls/crl.pem"))
-        ok(site.shell("lockctl cert --dir a/tls merge-crl early/tls/crl.pem"))
+                      "lockctl cert --dir a/tls merge-crl early/tls/crl.pem"))
+        fails(CONFLICT, setup(site, "--update"), "is missing or revoked")
+        told(setup(site, "--renew"), "this replica was removed or revoked by name")
         ok(setup(site, "--update"))
+        ok(site.shell("lockctl setup --dir late --remove 10.0.0.2"))
+        fails(CONFLICT, site.shell("lockctl cert --dir early/tls check-crl late/tls/crl.pem"))
         for copy in ("late", "early"):
             ok(site.shell(f"lockctl cert --dir a/tls merge-crl {copy}/tls/crl.pem"))
             fails(CONFLICT, setup(site, "--update"), "is missing or revoked")
 
         ok(site.shell("lockctl setup b 10.0.0.1 10.0.0.2; cp -r b old;"
                       "lockctl cert --dir b/tls new-ca; lockctl setup --dir b --update;"
-                      "lockctl setup --dir b --renew; sleep 1;"
+                      "lockctl setup --dir b --renew;"
                       "lockctl setup --dir old --remove 10.0.0.2;"
                       "lockctl cert --dir b/tls merge-crl old/tls/crl.pem"))
         fails(CONFLICT, site.shell("lockctl setup --dir b --update"), "is missing or revoked")
+        ok(site.shell("lockctl setup --dir b --remove 10.0.0.2; cp -r b newest"))
+        merge = "lockctl cert --dir {}/tls merge-crl b/tls/crl.pem"
+        told(site.shell(merge.format("old")), "it has the list of a CA that")
+        assert not site.shell(merge.format("newest")).stderr
 
 
 @case("a replica that an old copy of the folder doesn't know is named, and revoked by its URI")
@@ -489,14 +492,33 @@ def _():
         ok(site.shell(f"cp -r a old; lockctl setup --dir a --add {site.address}:7409"))
         install(machine)
         ask = "lockctl --cert new/tls/replica-2.pem --key new/tls/replica-2.key whoami"
-        ok(site.shell("mv a new; mv old a; sleep 1; lockctl setup --dir a --update"))
-        ok(site.admin(ask))
+        ok(site.shell("mv a new; mv old a; lockctl setup --dir a --update"))
         said = machine.try_install().stderr.decode()
-        assert "doesn't know replica 2" in said, said
+        assert "doesn't know replica 2. If that" in said, said
         for wrong in ("a/replica/", "a/replica/2x", "a/replica/65536", "a/2", "/replica/2"):
             fails(OTHER, site.shell(f"lockctl cert --dir a/tls revoke lockd://{wrong}"), "the form")
+        # Other programs don't backdate a certificate.
+        ok(site.shell("cd new/tls; openssl req -x509 -key replica-2.key -CA ca.pem -CAkey ca.key "
+                      "-subj /CN=x -addext subjectAltName=URI:lockd://a/replica/2 "
+                      "-addext basicConstraints=CA:FALSE -out replica-2.pem"))
+        ok(site.admin(ask))
         follow(site, ok(site.shell(command(said, "lockctl cert", DIR="a"))))
         wait_for("the refusal", lambda: b"revoked" in site.admin(ask).stderr)
+
+
+@case("an old copy of the folder learns of a later member by repeating the command that added it")
+def _():
+    with running(1) as site:
+        first, added = site.machines[0], site.machine()
+        ok(site.shell("cp -r a old"))
+        follow(site, ok(setup(site, f"--add {added.host}")))
+        ok(site.shell("rm -r a; mv old a; lockctl cert --dir a/tls client x;"
+                      "lockctl cert --dir a/tls revoke a/tls/client-x.pem"))
+        ok(setup(site, "--update"))
+        fails(OTHER, first.try_install(), "doesn't know replica 2, which is running")
+        ok(setup(site, f"--add {added.host}"))
+        follow(site, ok(setup(site, "--update")))
+        wait_refused(site, "x")
 
 
 @case("a replica that has missed its restart after a takeover is named until it restarts")

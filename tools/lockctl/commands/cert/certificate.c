@@ -109,6 +109,13 @@ bool certificate_make(const struct certificate *ca, const char *name, const char
     return good;
 }
 
+bool certificate_postpone(const struct certificate *ca, X509 *x509, time_t from_s)
+{
+    return ASN1_TIME_cmp_time_t(X509_get0_notBefore(x509), from_s) >= 0 ||
+           (ASN1_TIME_set(X509_getm_notBefore(x509), from_s) != NULL &&
+            X509_sign(x509, ca->key, EVP_sha256()) > 0);
+}
+
 /* ------------------------------------------------------------------ revocation */
 
 static bool add_revoked(X509_CRL *crl, const ASN1_INTEGER *serial, const ASN1_TIME *date)
@@ -177,14 +184,19 @@ X509_CRL *certificate_revoke(const struct certificate *ca, const X509_CRL *befor
                              const ASN1_INTEGER *serial)
 {
     ASN1_TIME *now = X509_gmtime_adj(NULL, -CLOCK_SKEW_S);
+    /* A replica entry must also cover a certificate of this second that isn't backdated. */
+    ASN1_TIME *date = X509_gmtime_adj(
+        NULL, serial != NULL && tls_crl_is_replica_serial(serial) ? 1 : -CLOCK_SKEW_S);
     X509_CRL *crl = begin_list(ca, before);
     /* The list is valid as long as the CA, because nothing renews it regularly. */
-    const bool good = now != NULL && crl != NULL && X509_CRL_set1_lastUpdate(crl, now) == 1 &&
+    const bool good = now != NULL && date != NULL && crl != NULL &&
+                      X509_CRL_set1_lastUpdate(crl, now) == 1 &&
                       X509_CRL_set1_nextUpdate(crl, X509_get0_notAfter(ca->x509)) == 1 &&
-                      (serial == NULL || set_revoked(crl, serial, now)) &&
+                      (serial == NULL || set_revoked(crl, serial, date)) &&
                       set_list_number(crl, before) && X509_CRL_sort(crl) == 1 &&
                       X509_CRL_sign(crl, ca->key, EVP_sha256()) > 0;
     ASN1_TIME_free(now);
+    ASN1_TIME_free(date);
     if (!good) {
         X509_CRL_free(crl);
         return NULL;

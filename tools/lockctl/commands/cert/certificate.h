@@ -21,8 +21,8 @@ void certificate_free(struct certificate *c);
 
 bool certificate_has_expired(const X509 *x509);
 
-/* Creates a CA.  This function and the next two fail only if OpenSSL has no memory or no random
- * numbers. */
+/* Creates a CA.  This function and the following ones fail only if OpenSSL has no memory or no
+ * random numbers. */
 
 bool certificate_make_ca(int days, struct certificate *ret_ca);
 
@@ -32,8 +32,11 @@ bool certificate_make_ca(int days, struct certificate *ret_ca);
 bool certificate_make(const struct certificate *ca, const char *name, const char *names,
                       bool serves, int days, struct certificate *ret_certificate);
 
+/* Lets a certificate of `ca` begin no earlier than at the Unix time `from_s`. */
+bool certificate_postpone(const struct certificate *ca, X509 *x509, time_t from_s);
+
 /* Returns a new revocation list with the entries of `before`, which may be NULL, and with
- * an entry for `serial`, unless that is NULL.  The entry is backdated like a new certificate. */
+ * an entry for `serial`, unless that is NULL. */
 X509_CRL *certificate_revoke(const struct certificate *ca, const X509_CRL *before,
                              const ASN1_INTEGER *serial);
 /* Returns a new revocation list with the entries of both lists.  If `other` is from a different CA,

@@ -457,6 +457,31 @@ bool cert_folder_revoke_replica(struct cert_folder *f, const char *uri)
     return good;
 }
 
+time_t cert_folder_revoked_until(const struct cert_folder *f, const char *uri)
+{
+    char path[PATH_MAX];
+    time_t until_s = 0;
+    FILE *file = cert_folder_path(f, "crl", ".pem", path) ? fopen(path, "re") : NULL;
+    if (file == NULL) {
+        return 0;
+    }
+    ASN1_INTEGER *serial = tls_crl_replica_serial(uri);
+    for (X509_CRL *list; serial != NULL && (list = read_item(file, CERT_LIST)) != NULL;) {
+        X509_REVOKED *entry = NULL;
+        struct tm date;
+        if (X509_CRL_get0_by_serial(list, &entry, serial) == 1 &&
+            ASN1_TIME_to_tm(X509_REVOKED_get0_revocationDate(entry), &date) == 1 &&
+            timegm(&date) > until_s) {
+            until_s = timegm(&date);
+        }
+        X509_CRL_free(list);
+    }
+    ASN1_INTEGER_free(serial);
+    ERR_clear_error();
+    fclose(file);
+    return until_s;
+}
+
 bool cert_folder_revoke_own(struct cert_folder *folder, X509 *revoked)
 {
     return !cert_folder_has_issued(folder, revoked) ||

@@ -82,6 +82,9 @@ bool cert_folder_revoke(struct cert_folder *f, const char *path, X509 *revoked);
 bool cert_folder_revoke_own(struct cert_folder *folder, X509 *revoked);
 /* Adds a replica entry (see crl.h) to the list of each CA whose key is here, in memory. */
 bool cert_folder_revoke_replica(struct cert_folder *f, const char *uri);
+/* Returns the latest date of the replica entries for `uri` in crl.pem, as a Unix time, or 0.  The
+ * file may be missing or damaged. */
+time_t cert_folder_revoked_until(const struct cert_folder *f, const char *uri);
 /* Adds the entries of `other` to the list of its CA, in memory, if that CA's key is here.
  * Replica entries are added to the other CA's list too. */
 bool cert_folder_merge_list(struct cert_folder *folder, X509_CRL *other);

@@ -15,6 +15,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 enum {
@@ -261,18 +262,39 @@ static bool keep_foreign_files(const struct cert_folder *f, const char *file)
     return good;
 }
 
-/* Creates a certificate and writes its files.  `names` is NULL for a client. */
+/* Creates a certificate and writes its files.  `names` is NULL for a client.  The certificate
+ * begins no earlier than `from_s`. */
 static enum exit_code issue(const struct cert_folder *f, const char *file, const char *name,
-                            const char *names, int days)
+                            const char *names, time_t from_s, int days)
 {
     struct certificate made;
     if (!certificate_make(&f->newest, name, names, /* serves= */ names != NULL,
-                          days > 0 ? days : DAYS, &made)) {
+                          days > 0 ? days : DAYS, &made) ||
+        !certificate_postpone(&f->newest, made.x509, from_s)) {
+        certificate_free(&made);
         return openssl_failed(f, file);
     }
     const bool written = keep_foreign_files(f, file) && cert_folder_write(f, file, &made);
     certificate_free(&made);
     return written ? EXIT_DONE : EXIT_OTHER;
+}
+
+/* Returns when a new certificate must begin so that no replica entry covers it, or 0. */
+static time_t readmit(const struct cert_folder *folder, const char *cell, uint16_t id)
+{
+    char uri[URI_SIZE];
+    snprintf(uri, sizeof uri, REPLICA_URI, cell, id);
+    const time_t until_s = cert_folder_revoked_until(folder, uri);
+    if (until_s != 0) {
+        print_error(folder->ctl, uri,
+                    "warning: this replica was removed or revoked by name, and the new certificate "
+                    "admits it again; if its host has left the cell, don't deliver that "
+                    "certificate, and use lockctl setup --remove");
+    }
+    while (until_s == time(NULL) + 1) { /* A new entry is dated a second ahead. */
+        usleep(50000);
+    }
+    return until_s;
 }
 
 enum exit_code cert_issue_replica(struct cert_folder *folder, const struct cert_replica *replica,
@@ -297,7 +319,9 @@ enum exit_code cert_issue_replica(struct cert_folder *folder, const struct cert_
     X509 *before = NULL;
     const enum exit_code code = cert_find_replica(folder, cell, id, ret_file, &before);
     X509_free(before);
-    return code != EXIT_DONE ? code : issue(folder, ret_file, name, names, days);
+    return code != EXIT_DONE
+               ? code
+               : issue(folder, ret_file, name, names, readmit(folder, cell, id), days);
 }
 
 enum exit_code cert_issue_client(struct cert_folder *folder, const char *name, int days,
@@ -309,5 +333,7 @@ enum exit_code cert_issue_client(struct cert_folder *folder, const char *name, i
     X509 *before = NULL;
     const enum exit_code code = cert_find_client(folder, name, ret_file, &before);
     X509_free(before);
-    return code != EXIT_DONE ? code : issue(folder, ret_file, name, /* names= */ NULL, days);
+    return code != EXIT_DONE
+               ? code
+               : issue(folder, ret_file, name, /* names= */ NULL, /* from_s= */ 0, days);
 }

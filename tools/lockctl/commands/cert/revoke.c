@@ -213,6 +213,13 @@ bool cert_count_readmitted(struct cert_folder *folder, const char *path, bool me
     *ret_count = 0;
     for (int i = 0; good && i < OPENSSL_sk_num(others); i++) {
         X509_CRL *other = OPENSSL_sk_value(others, i);
+        if (merge && find_signer(folder, other) == NULL) {
+            print_error(folder->ctl, path,
+                        "warning: it has the list of a CA that %s lacks, and a delivery from there "
+                        "refuses that CA's clients; unless that CA was dropped, use a newer copy "
+                        "of the folder, or first give those clients certificates from this one",
+                        folder->dir);
+        }
         good = !merge || cert_folder_merge_list(folder, other);
         *ret_count += count_readmitted(folder, other);
     }

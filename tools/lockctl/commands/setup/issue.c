@@ -164,8 +164,8 @@ enum exit_code issue_find_replica(struct folders *f, size_t at, bool renewed)
         (x509 == NULL || cert_folder_is_revoked(&f->tls, x509))) {
         print_error(
             f->plan.ctl, r->host.name,
-            "%s/%s.pem is missing or revoked; give it a new one with --renew, or drop the "
-            "host with --remove",
+            "%s/%s.pem is missing or revoked; if the host has left the cell, drop it with "
+            "--remove; otherwise give it a new one with --renew",
             f->tls.dir, f->files[at]);
         code = EXIT_CONFLICT;
     }
