@@ -75,9 +75,13 @@ process_needs = [
 ]
 rank = process_tests.length()
 foreach name : process_tests
+  # This test raises its priority and starts dozens of programs, which would starve other tests.  It
+  # comes first, so that meson needn't wait for them to end.
+  is_alone = name == 'conformance'
   test('process-' + name, python, args: [process_runner, meson.project_build_root(), name],
        suite: name in slow_process_tests ? ['process', 'slow'] : 'process',
-       depends: process_needs, protocol: 'tap', timeout: 0, priority: rank)
+       depends: process_needs, protocol: 'tap', timeout: 0, is_parallel: not is_alone,
+       priority: is_alone ? process_tests.length() + 1 : rank)
   rank += -1
 endforeach
 
