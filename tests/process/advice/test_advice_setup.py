@@ -466,6 +466,7 @@ def _():
                       "lockctl cert --dir a/tls merge-crl early/tls/crl.pem"))
         fails(CONFLICT, setup(site, "--update"), "is missing or revoked")
         told(setup(site, "--renew"), "this replica was removed or revoked by name")
+        assert not setup(site, "--renew").stderr
         ok(setup(site, "--update"))
         ok(site.shell("lockctl setup --dir late --remove 10.0.0.2"))
         fails(CONFLICT, site.shell("lockctl cert --dir early/tls check-crl late/tls/crl.pem"))

@@ -279,13 +279,16 @@ static enum exit_code issue(const struct cert_folder *f, const char *file, const
     return written ? EXIT_DONE : EXIT_OTHER;
 }
 
-/* Returns when a new certificate must begin so that no replica entry covers it, or 0. */
-static time_t readmit(const struct cert_folder *folder, const char *cell, uint16_t id)
+/* Returns the time from which a new certificate escapes the replica's revocation by name, or 0.
+ * Warns unless the certificate `before`, which may be NULL, has already escaped it. */
+static time_t readmit(const struct cert_folder *folder, const char *cell, uint16_t id,
+                      const X509 *before)
 {
     char uri[URI_SIZE];
     snprintf(uri, sizeof uri, REPLICA_URI, cell, id);
     const time_t until_s = cert_folder_revoked_until(folder, uri);
-    if (until_s != 0) {
+    if (until_s != 0 &&
+        (before == NULL || ASN1_TIME_cmp_time_t(X509_get0_notBefore(before), until_s) < 0)) {
         print_error(folder->ctl, uri,
                     "warning: this replica was removed or revoked by name, and the new certificate "
                     "admits it again; if its host has left the cell, don't deliver that "
@@ -318,10 +321,9 @@ enum exit_code cert_issue_replica(struct cert_folder *folder, const struct cert_
     }
     X509 *before = NULL;
     const enum exit_code code = cert_find_replica(folder, cell, id, ret_file, &before);
+    const time_t from_s = code == EXIT_DONE ? readmit(folder, cell, id, before) : 0;
     X509_free(before);
-    return code != EXIT_DONE
-               ? code
-               : issue(folder, ret_file, name, names, readmit(folder, cell, id), days);
+    return code != EXIT_DONE ? code : issue(folder, ret_file, name, names, from_s, days);
 }
 
 enum exit_code cert_issue_client(struct cert_folder *folder, const char *name, int days,
