@@ -11,8 +11,9 @@
 #         sanitized               unit, process and Python tests under ASan and UBSan
 #         system                  chaos, packages, drills, and tests that can't have a sanitizer
 #         compat                  other languages, ZooKeeper's clients, releases and Debian 13
+#         released                programs and data of releases, from outside the tree
 #         recovery                real groups that lose cells, all at once
-#     tools/test.sh --all         all six parts
+#     tools/test.sh --all         all seven parts
 #
 # A commit always gets the same checks, and none has a second try.  tools/nightly.sh runs new seeds.
 # A deterministic check that has passed with identical inputs is reported as cached, and ccache is
@@ -41,7 +42,7 @@ fail_usage() {
 case $#:$* in
 0:) chosen=quick parts=(quick) ;;
 1:--all) chosen=all parts=("${PARTS[@]}") ;;
-1:-h | 1:--help) sed -n '4,22s/^# \{0,1\}//p' tools/test.sh && exit 0 ;;
+1:-h | 1:--help) sed -n '4,23s/^# \{0,1\}//p' tools/test.sh && exit 0 ;;
 *:--part*)
     chosen=${2:-${1#--part=}} parts=("$chosen")
     grep -qxFe "$*" < <(printf -- '--part%s\n' "${PARTS[@]/#/ }" "${PARTS[@]/#/=}") ||
@@ -63,12 +64,12 @@ run_parts() {
     done
 }
 
-# `system` and `compat` mostly wait, so they run side by side.  `recovery` and `sanitized` each
-# keep the processors busy.  The other two parts don't depend on time, and get what is left.
+# `system` and `compat` mostly wait, so they run side by side.  The next three parts each need
+# the processors for themselves.  `static` and `sim` don't depend on time, and get what is left.
 run_all() {
     (renice -n 10 -p $BASHPID >/dev/null; run_parts static sim) &
     (run_parts system & run_parts compat; wait)
-    run_parts recovery sanitized
+    run_parts released recovery sanitized
     wait
 }
 

@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [readme, sim, static, sanitized, system, compat, recovery]
+        part: [readme, sim, static, sanitized, system, compat, released, recovery]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     container:

@@ -176,6 +176,15 @@ class Parts(Tree):
         for words in (["--part"], ["--part", "quick"], ["--part", "sim", "static"], ["sim"]):
             self.call("tools/test.sh", *words, status=64)
 
+    def test_parts_that_need_the_processors_run_alone(self):
+        alone = ("released", "recovery", "sanitized")
+        seconds = {"system": 1, "compat": 0, **dict.fromkeys(alone, 0.1)}
+        self.define(**{name: f"echo {name} >>order; sleep {seconds[name]}; echo {name} >>order"
+                       for name in seconds})
+        self.call("tools/test.sh", "--all")
+        order = (self.tree / "order").read_text().split()
+        self.assertEqual(order[4:], [name for name in alone for _ in range(2)])
+
     def test_workflow_and_nightly_have_every_part(self):
         workflow = (ROOT / ".github/workflows/ci.yml").read_text()
         self.assertIn(f"part: [readme, {', '.join(self.parts())}]", workflow)
@@ -187,7 +196,7 @@ class Parts(Tree):
                     system="cached_case one -- echo a; cached_case two -- echo a")
         output = self.call("tools/test.sh", "--all", status=1)
         self.assertIn("\nok - two # cached\n", output)
-        self.assertRegex(output, r"\n1 cases are cached.*\n6 passed, 1 failed, 1 skipped\n\Z")
+        self.assertRegex(output, r"\n1 cases are cached.*\n7 passed, 1 failed, 1 skipped\n\Z")
 
     def test_part_that_ends_early_fails(self):
         self.define(compat='named_case first true; echo "$unset"')

@@ -7,7 +7,7 @@
 # shellcheck disable=SC2154 # The script that sources this has set `root` and `jobs`.
 
 # shellcheck disable=SC2034 # The scripts that source this read it.
-readonly PARTS=(sim static sanitized system compat recovery)
+readonly PARTS=(sim static sanitized system compat released recovery)
 readonly PYTHON_RELEASES=(96b7ea5e b2909a1e) # 0.3.0 and 0.4.0
 
 needs_quick() { :; }
@@ -158,20 +158,6 @@ native_clients() {
         tools/dev/faults/chaos.sh --workload languages
 }
 
-# Programs and data that are kept outside the tree, so that no commit adapts them to its change.
-released_checks() {
-    local script folder=${LOCKD_RELEASED_CHECKS:-../shared/released}
-    if [ -z "${LOCKD_RELEASED_CHECKS:-}" ] && [ ! -d "$folder" ]; then
-        named_case "releases: programs and data from outside the tree" \
-            bash -c 'echo "LOCKD_RELEASED_CHECKS names no folder"; exit 77'
-        return
-    fi
-    for script in "$folder"/*.sh; do
-        # They get priority, because their time limits are meant for an idle machine.
-        named_case "releases: ${script##*/} passes" nice -n -15 bash "$script" build
-    done
-}
-
 part_compat() {
     local release
     named_case "zookeeper: kazoo's own tests pass with a cell of three replicas" \
@@ -179,13 +165,35 @@ part_compat() {
     named_case "zookeeper: random requests get the same answers from ZooKeeper and from a cell" \
         tests/zookeeper/differential.py build
     native_clients
-    released_checks # They need the TypeScript that the clients' build has fetched.
     for release in "${PYTHON_RELEASES[@]}"; do
         named_case "releases: the Python tests of $release pass with today's package" \
             tools/dev/releases/released.sh --python "$release"
     done
     named_case "Debian 13: lockd builds without a warning, and a short test passes" \
         tools/dev/ports/debian.sh --short trixie
+}
+
+# ----------------------------------------------------------------- released
+
+needs_released() {
+    need_packages "${TEST_PACKAGES[@]}" && need_client_packages
+}
+
+# Programs and data that are kept outside the tree, so that no commit adapts them to its change.
+# Their time limits are meant for an idle machine, so nothing else should run.  Don't raise their
+# priority instead: their compilers would then starve other tests for seconds.
+part_released() {
+    local script folder=${LOCKD_RELEASED_CHECKS:-../shared/released}
+    if [ -z "${LOCKD_RELEASED_CHECKS:-}" ] && [ ! -d "$folder" ]; then
+        named_case "releases: programs and data from outside the tree" \
+            bash -c 'echo "LOCKD_RELEASED_CHECKS names no folder"; exit 77'
+        return
+    fi
+    [ -d build/clients ] ||
+        named_case "releases: the clients' build fetches TypeScript" tools/dev/clients.sh build
+    for script in "$folder"/*.sh; do
+        named_case "releases: ${script##*/} passes" bash "$script" build
+    done
 }
 
 # ----------------------------------------------------------------- recovery

@@ -18,7 +18,7 @@ readonly STAGES=(daemon:1 libraries:1 lite:4 full:2 asan:1 full-asan:1 group:20 
     released:1 released-python:1 trixie:1 sid:1 threads:1 valgrind:1 clang:1 analyser:1 musl:1
     aarch64:1 coverage:1 browser:1 alerts:1 hostile:1 slow-parts:1 languages:1 zookeeper:1
     zookeeper-sim:1 piles:1 speed:1 test-quick:1 test-sim:1 test-static:1 test-sanitized:1
-    test-system:1 test-compat:1 test-recovery:1)
+    test-system:1 test-compat:1 test-released:1 test-recovery:1)
 # Seeds begin beyond those that tools/test.sh runs.
 readonly FIRST_SEED=1000000
 readonly CHAOS=tools/dev/faults/chaos.sh
