@@ -362,17 +362,17 @@ check_dropped_have_left() {
     done
 }
 
-# lockctl setup can't revoke a replica that was added after its folder was copied.
-warn_of_unknown_replicas() {
+# lockctl setup can't revoke a replica that was added after its folder was copied.  The installed
+# configuration may be the last record of that replica.
+check_knows_replicas() {
     [ -f "$files/lockd.json" ] || return 0
-    sed -n 's/^ *"\([0-9]\{1,5\}\)": ".*/\1/p' "$files/lockd.json" | while read -r id; do
-        [ "$id" -le "${last_id:-$id}" ] ||
-            echo "lockd-install: warning: $folder comes from an old copy DIR of the cell's" \
-                "folder, which doesn't know replica $id. If that replica is a member, repeat" \
-                "in DIR the lockctl setup --add and --remove commands since the copy. Otherwise" \
-                "set last_id in DIR/cell.json to at least $id, and revoke the replica:" \
-                "lockctl cert --dir DIR/tls revoke lockd://$cell/replica/$id" >&2
-    done
+    id=$(sed -n 's/^ *"\([0-9]\{1,5\}\)": ".*/\1/p' "$files/lockd.json" | sort -n | tail -n 1)
+    [ "${id:-0}" -le "${last_id:-${id:-0}}" ] ||
+        die "$folder comes from an old copy DIR of the cell's folder, which doesn't know the" \
+            "replicas after $last_id, up to $id, and so can't revoke them. Repeat in DIR the" \
+            "lockctl setup --add and --remove commands since the copy. If you can't, and none of" \
+            "these replicas is a member, set last_id in DIR/cell.json to $id, and revoke each:" \
+            "lockctl cert --dir DIR/tls revoke lockd://$cell/replica/$id; or use --force"
 }
 
 # During a change of the CA, each step must be complete on all machines before the next begins.
@@ -644,7 +644,6 @@ fi
 [ -n "$force" ] || [ ! -f "$files/manifest" ] || check_not_older
 [ -n "$known" ] || check_place_is_free
 [ -n "$known$force" ] || check_ports_are_free
-[ -z "$known" ] || warn_of_unknown_replicas
 [ -n "$force" ] || check_readmits_nobody
 if has_store "$store"; then
     [ -z "$backup" ] || die "$store already has a store; a backup can't be restored over one"
@@ -657,6 +656,7 @@ if has_store "$store"; then
 else
     check_never_had_store
 fi
+[ -z "$known" ] || [ -n "$force" ] || check_knows_replicas
 
 fresh=yes ran=''
 recorded=$(cat "$files/has-store" 2>/dev/null) || true

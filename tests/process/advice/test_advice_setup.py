@@ -486,7 +486,7 @@ def _():
         assert not site.shell(merge.format("newest")).stderr
 
 
-@case("a replica that an old copy of the folder doesn't know is named, and revoked by its URI")
+@case("a replica that an old copy of the folder doesn't know must first be revoked by its URI")
 def _():
     with running(1) as site:
         machine, = site.machines
@@ -494,8 +494,9 @@ def _():
         install(machine)
         ask = "lockctl --cert new/tls/replica-2.pem --key new/tls/replica-2.key whoami"
         ok(site.shell("mv a new; mv old a; lockctl setup --dir a --update"))
-        said = machine.try_install().stderr.decode()
-        assert "doesn't know replica 2. If that" in said, said
+        before = site.files(machine.root.name + "/etc")
+        said = fails(OTHER, machine.try_install(), "doesn't know the replicas after 1, up to 2")
+        assert site.files(machine.root.name + "/etc") == before
         for wrong in ("a/replica/", "a/replica/2x", "a/replica/65536", "a/2", "/replica/2"):
             fails(OTHER, site.shell(f"lockctl cert --dir a/tls revoke lockd://{wrong}"), "the form")
         # Other programs don't backdate a certificate.
@@ -503,6 +504,8 @@ def _():
                       "-subj /CN=x -addext subjectAltName=URI:lockd://a/replica/2 "
                       "-addext basicConstraints=CA:FALSE -out replica-2.pem"))
         ok(site.admin(ask))
+        plan = site.folder / "a/cell.json"
+        plan.write_text(json.dumps({**json.loads(plan.read_text()), "last_id": 2}))
         follow(site, ok(site.shell(command(said, "lockctl cert", DIR="a"))))
         wait_for("the refusal", lambda: b"revoked" in site.admin(ask).stderr)
 
