@@ -179,10 +179,14 @@ check_config() {
     [ "$status" = 0 ] || die "nothing is installed; correct $3"
 }
 
+replacement_command() {
+    echo "lockctl setup --dir DIR --remove $endpoint --add $endpoint"
+}
+
 refuse_second_store() {
     die "replica $replica has had a store ($1), which isn't in $store. If its disk isn't" \
         "mounted, mount it. If it is lost, this id can't be used again; create a folder for a new" \
-        "one: lockctl setup --dir DIR --remove $endpoint --add $endpoint"
+        "one: $(replacement_command)"
 }
 
 # The machine may have been installed again, so only the cell knows.  A cell forms with the
@@ -516,7 +520,10 @@ make_store() {
         report=$(lockd restore "$backup" ${revoke:+--revoke-credentials} \
             ${group:+"--group=$group"} --config "$config")
         printf '%s\n' "$report" | sed '/^Next:/,$d'
-        echo "Next: drop the other hosts with lockctl setup --remove, and --add new ones."
+        echo "Next: drop the old cell's other hosts with lockctl setup --remove, and --add new" \
+            "ones.  If replica $replica was in the old cell too, a lost machine or disk still has" \
+            "its key.  In that case, replace this replica once the cell has three voters:" \
+            "$(replacement_command)"
     elif [ "$joins" = yes ]; then
         as_service lockd init --join --config "$config" >/dev/null
     else

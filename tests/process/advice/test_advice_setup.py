@@ -10,6 +10,7 @@ import signal
 from harness.advice import command, told
 from harness.cell import FIRM
 from harness.hosts import new_site
+from harness.manual import section
 from harness.outcome import fails, ok
 from harness.tap import case, main, wait_for
 
@@ -523,6 +524,46 @@ def _():
         ok(setup(site, f"--add {added.host}"))
         follow(site, ok(setup(site, "--update")))
         wait_refused(site, "x")
+
+
+def lose_cell(site):
+    """Leaves a backup, and the keys of the lost machines in the folder `lost`."""
+    ok(site.admin("lockctl put motd hello; lockctl backup a.backup; cp -r a/tls lost"))
+    for machine in site.machines:
+        machine.wipe()
+
+
+def wait_lost_refused(site, replica):
+    ask = f"lockctl --cert lost/replica-{replica}.pem --key lost/replica-{replica}.key whoami"
+    wait_for(f"the refusal of replica {replica}", lambda: b"revoked" in site.admin(ask).stderr)
+
+
+@case("a cell that is restored as the manual says refuses the keys of all lost machines")
+def _():
+    drop, = re.findall(r"^\$ (lockctl setup .*)",
+                       section("operating/backup.md", "Take and restore a backup"), re.M)
+    with running(3) as site:
+        lose_cell(site)
+        ok(site.shell(re.sub(r"10\.0\.0\.(\d)", lambda n: site.machines[int(n[1]) - 1].host, drop)))
+        site.machines[0].install("--restore a.backup")
+        assert ok(site.admin("lockctl get motd")) == "hello"
+        for replica in (1, 2, 3):
+            wait_lost_refused(site, replica)
+
+
+@case("a replica that was restored under its old id is replaced as lockd-install says")
+def _():
+    with running(1) as site:
+        first, second, third = site.machines[0], site.machine(), site.machine()
+        lose_cell(site)
+        said = first.install("--restore a.backup")
+        assert "If replica 1 was in the old cell too" in said, said
+        follow(site, ok(setup(site, f"--add {second.host} --add {third.host}")), skip=[])
+        wait_for("three voters", lambda: b" 3 voters, survives 1" in health(site), 30)
+        first.wipe()
+        follow(site, ok(site.shell(command(said, "lockctl setup --dir", DIR="a"))), skip=[])
+        wait_lost_refused(site, 1)
+        assert ok(site.admin("lockctl get motd")) == "hello"
 
 
 @case("a replica that has missed its restart after a takeover is named until it restarts")
