@@ -153,9 +153,9 @@ static void print_new_cell(const struct config *config, const char *file,
     print_credentials(file, new_cell);
     if (new_cell->group_backup != 0) {
         printf("Group: this is one cell of the group backup %016llx.  Its map has no address of "
-               "the old group, and it serves no name yet.  Restore and start the other cells of "
-               "that backup, then: lockctl --endpoints THIS-CELL group add THIS-CELL "
-               "OTHER-CELL...\n\n",
+               "the old group, and it serves no name yet.  A surviving cell can readmit it.  If "
+               "none survives, restore and start the other cells of that backup, then: lockctl "
+               "--endpoints THIS-CELL group add THIS-CELL OTHER-CELL...\n\n",
                (unsigned long long)new_cell->group_backup);
     } else if (new_cell->group[0] != '\0') {
         printf("Group: the cell serves no name until the group %s readmits it.  Once it runs: "

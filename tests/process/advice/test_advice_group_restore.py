@@ -98,7 +98,7 @@ def whole_group(group: Group) -> Story:
     ok(obey("lockctl --timeout 40s backup --group all", east))
     for cell in (east, west):
         said = told(ok(restore(cell, east.folder / f"all/{cell.name}.backup")),
-                    "Restore and start the other cells of that backup")
+                    "restore and start the other cells of that backup")
     for cell in (east, west):
         start(cell)
     yield command(said.replace("...", ""), "lockctl --endpoints", THIS_CELL=west.endpoints,
