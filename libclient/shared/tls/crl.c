@@ -7,6 +7,7 @@
 #include "libclient/shared/tls/internal.h"
 
 #include <openssl/sha.h>
+#include <stdio.h>
 #include <string.h>
 
 /* A replica entry's serial number is "lock" and the first bytes of the URI's SHA-256 digest.  It is
@@ -47,19 +48,28 @@ bool tls_crl_has_entry(X509_CRL *crl, const X509_REVOKED *entry)
                               X509_REVOKED_get0_revocationDate(entry)) >= 0);
 }
 
+static bool has_entry_after(X509_CRL *crl, const char *uri, const X509 *certificate)
+{
+    ASN1_INTEGER *serial = tls_crl_replica_serial(uri);
+    X509_REVOKED *entry = NULL;
+    const bool found = serial != NULL && X509_CRL_get0_by_serial(crl, &entry, serial) == 1 &&
+                       ASN1_TIME_compare(X509_get0_notBefore(certificate),
+                                         X509_REVOKED_get0_revocationDate(entry)) < 0;
+    ASN1_INTEGER_free(serial);
+    return found;
+}
+
 static bool names_replica(X509_CRL *crl, X509 *certificate)
 {
     static const char scheme[] = "lockd://";
-    char name[TLS_NAME_MAX];
+    char name[TLS_NAME_MAX], all[TLS_NAME_MAX + 1];
     bool named = false;
     for (size_t at = 0; !named && tls_certificate_name(certificate, at, name); at++) {
-        ASN1_INTEGER *serial =
-            strncmp(name, scheme, strlen(scheme)) == 0 ? tls_crl_replica_serial(name) : NULL;
-        X509_REVOKED *entry = NULL;
-        named = serial != NULL && X509_CRL_get0_by_serial(crl, &entry, serial) == 1 &&
-                ASN1_TIME_compare(X509_get0_notBefore(certificate),
-                                  X509_REVOKED_get0_revocationDate(entry)) < 0;
-        ASN1_INTEGER_free(serial);
+        if (strncmp(name, scheme, strlen(scheme)) == 0) {
+            snprintf(all, sizeof all, "%.*s/*", (int)(strrchr(name, '/') - name), name);
+            named = has_entry_after(crl, name, certificate) ||
+                    has_entry_after(crl, all, certificate);
+        }
     }
     return named;
 }

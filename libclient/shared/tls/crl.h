@@ -5,7 +5,7 @@
  * A *replica entry* revokes every certificate that has a replica's URI and begins before the
  * entry's date.  lockctl can thus revoke certificates that its copy of the CA's folder lacks.  The
  * entry's serial number is derived from the URI, so other programs see an ordinary entry that
- * matches no certificate.
+ * matches no certificate.  An entry for the id `*` covers all replicas of the cell.
  */
 #ifndef LIBCLIENT_SHARED_TLS_CRL_H
 #define LIBCLIENT_SHARED_TLS_CRL_H

@@ -180,13 +180,12 @@ static X509_CRL *begin_list(const struct certificate *ca, const X509_CRL *before
     return crl;
 }
 
-X509_CRL *certificate_revoke(const struct certificate *ca, const X509_CRL *before,
-                             const ASN1_INTEGER *serial)
+/* The entry is dated `ahead_s` seconds from now. */
+static X509_CRL *revoke_at(const struct certificate *ca, const X509_CRL *before,
+                           const ASN1_INTEGER *serial, long ahead_s)
 {
     ASN1_TIME *now = X509_gmtime_adj(NULL, -CLOCK_SKEW_S);
-    /* A replica entry must also cover a certificate of this second that isn't backdated. */
-    ASN1_TIME *date = X509_gmtime_adj(
-        NULL, serial != NULL && tls_crl_is_replica_serial(serial) ? 1 : -CLOCK_SKEW_S);
+    ASN1_TIME *date = X509_gmtime_adj(NULL, ahead_s);
     X509_CRL *crl = begin_list(ca, before);
     /* The list is valid as long as the CA, because nothing renews it regularly. */
     const bool good = now != NULL && date != NULL && crl != NULL &&
@@ -202,6 +201,20 @@ X509_CRL *certificate_revoke(const struct certificate *ca, const X509_CRL *befor
         return NULL;
     }
     return crl;
+}
+
+X509_CRL *certificate_revoke(const struct certificate *ca, const X509_CRL *before,
+                             const ASN1_INTEGER *serial)
+{
+    /* A replica entry must also cover a certificate of this second that isn't backdated. */
+    return revoke_at(ca, before, serial,
+                     serial != NULL && tls_crl_is_replica_serial(serial) ? 1 : -CLOCK_SKEW_S);
+}
+
+X509_CRL *certificate_revoke_earlier(const struct certificate *ca, const X509_CRL *before,
+                                     const ASN1_INTEGER *serial)
+{
+    return revoke_at(ca, before, serial, -CLOCK_SKEW_S);
 }
 
 X509_CRL *certificate_merge(const struct certificate *ca, X509_CRL *before, X509_CRL *other)

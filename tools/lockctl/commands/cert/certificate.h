@@ -39,6 +39,10 @@ bool certificate_postpone(const struct certificate *ca, X509 *x509, time_t from_
  * an entry for `serial`, unless that is NULL. */
 X509_CRL *certificate_revoke(const struct certificate *ca, const X509_CRL *before,
                              const ASN1_INTEGER *serial);
+/* Like certificate_revoke(), but a replica entry is backdated like a new certificate.  It covers
+ * the certificates of earlier seconds, and later ones needn't be postponed. */
+X509_CRL *certificate_revoke_earlier(const struct certificate *ca, const X509_CRL *before,
+                                     const ASN1_INTEGER *serial);
 /* Returns a new revocation list with the entries of both lists.  If `other` is from a different CA,
  * only its replica entries are added. */
 X509_CRL *certificate_merge(const struct certificate *ca, X509_CRL *before, X509_CRL *other);

@@ -404,12 +404,11 @@ bool cert_folder_has_issued(const struct cert_folder *folder, X509 *x509)
     return find_issuer(folder, x509).x509 != NULL;
 }
 
-/* Replaces the CA's list, which has the index `at`, by a longer one.  `path` is for messages. */
-static bool add_entry(struct cert_folder *f, const char *path, struct certificate ca, int at,
-                      const ASN1_INTEGER *serial)
+/* Replaces the list with the index `at` by `longer`, which is NULL if it couldn't be made.  `path`
+ * is for messages. */
+static bool replace_list(struct cert_folder *f, const char *path, int at, X509_CRL *longer)
 {
     X509_CRL *list = OPENSSL_sk_value(f->items[CERT_LIST], at);
-    X509_CRL *longer = certificate_revoke(&ca, list, serial);
     if (longer == NULL) {
         print_error(f->ctl, path, "%s", ERR_reason_error_string(ERR_peek_last_error()));
         return false;
@@ -439,19 +438,27 @@ bool cert_folder_revoke(struct cert_folder *f, const char *path, X509 *revoked)
     /* Older replicas need this entry even if a replica entry covers the certificate. */
     X509_CRL *list = OPENSSL_sk_value(f->items[CERT_LIST], at);
     return X509_CRL_get0_by_cert(list, /* ret= */ NULL, revoked) != 0 ||
-           add_entry(f, path, ca, at, X509_get0_serialNumber(revoked));
+           replace_list(f, path, at,
+                        certificate_revoke(&ca, list, X509_get0_serialNumber(revoked)));
 }
 
 bool cert_folder_revoke_replica(struct cert_folder *f, const char *uri)
 {
+    const bool is_for_all = strcmp(strrchr(uri, '/'), "/*") == 0;
     ASN1_INTEGER *serial = tls_crl_replica_serial(uri);
     bool good = serial != NULL;
     if (!good) {
         print_error(f->ctl, f->dir, "out of memory");
     }
     for (int i = 0; good && own_ca(f, i).x509 != NULL; i++) {
-        const int at = find_list(f, own_ca(f, i));
-        good = at < 0 || add_entry(f, f->dir, own_ca(f, i), at, serial);
+        const struct certificate ca = own_ca(f, i);
+        const int at = find_list(f, ca);
+        if (at >= 0) {
+            const X509_CRL *list = OPENSSL_sk_value(f->items[CERT_LIST], at);
+            good = replace_list(f, f->dir, at,
+                                is_for_all ? certificate_revoke_earlier(&ca, list, serial)
+                                           : certificate_revoke(&ca, list, serial));
+        }
     }
     ASN1_INTEGER_free(serial);
     return good;

@@ -28,6 +28,7 @@ enum {
 };
 
 #define REPLICA_URI "lockd://%s/replica/%u"
+#define ALL_REPLICAS_URI "lockd://%s/replica/*"
 
 /* ------------------------------------------------------------------------- names */
 
@@ -159,6 +160,13 @@ bool cert_revoke_replica(struct cert_folder *folder, const char *cell, uint16_t 
 {
     char uri[URI_SIZE];
     snprintf(uri, sizeof uri, REPLICA_URI, cell, id);
+    return cert_folder_revoke_replica(folder, uri);
+}
+
+bool cert_revoke_cell(struct cert_folder *folder, const char *cell)
+{
+    char uri[URI_SIZE];
+    snprintf(uri, sizeof uri, ALL_REPLICAS_URI, cell);
     return cert_folder_revoke_replica(folder, uri);
 }
 
@@ -297,7 +305,9 @@ static time_t readmit(const struct cert_folder *folder, const char *cell, uint16
     while (until_s == time(NULL) + 1) { /* A new entry is dated a second ahead. */
         usleep(50000);
     }
-    return until_s;
+    snprintf(uri, sizeof uri, ALL_REPLICAS_URI, cell);
+    const time_t all_until_s = cert_folder_revoked_until(folder, uri);
+    return until_s > all_until_s ? until_s : all_until_s;
 }
 
 enum exit_code cert_issue_replica(struct cert_folder *folder, const struct cert_replica *replica,

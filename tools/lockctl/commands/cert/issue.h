@@ -57,5 +57,8 @@ enum exit_code cert_find_client(const struct cert_folder *folder, const char *na
 /* Revokes all certificates that the replica has had so far, even unknown ones, in memory.  Replicas
  * before 0.5.0 ignore this. */
 bool cert_revoke_replica(struct cert_folder *folder, const char *cell, uint16_t id);
+/* The same for the certificates that lockctl has made for any replica of the cell, before this
+ * second. */
+bool cert_revoke_cell(struct cert_folder *folder, const char *cell);
 
 #endif
