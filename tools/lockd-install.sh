@@ -67,17 +67,22 @@ is_active() {
     [ -d "$root/run/systemd/system" ] && systemctl is-active --quiet "$unit"
 }
 
-# Prints the status of each other replica on a line, as seen with the certificates in folder $1.
-ask_others() {
-    others=$(echo "$endpoints" | tr , '\n' | sort -u | grep -vxF "$endpoint") || return 0
+# Prints the status of each replica on a line, as seen with the certificates in folder $1.  Starts
+# with the endpoints $2, and omits the endpoint $3.
+ask() {
+    others=$(echo "$2" | tr , '\n' | sort -u | grep -vxF "$3") || return 0
     lockctl --endpoints "$(echo "$others" | paste -sd ,)" --timeout 5s -o json \
         --ca "$1/ca.pem" --cert "$1/replica.pem" --key "$1/replica.key" status 2>/dev/null |
-        sed 's/{"endpoint":/\n/g' | awk -F '"' -v own="$endpoint" -v cell="$cell" '
+        sed 's/{"endpoint":/\n/g' | awk -F '"' -v own="$3" -v cell="$cell" '
             $4 == "status" && !index($0, "\"cell\":\"" cell "\"") {
                 $0 = "\"" $2 "\",\"error\":\"its certificate belongs to a different cell\""
                 $0 = $0 ",\"certificate_refused\":true"
             }
             /^"/ && $2 != own'
+}
+
+ask_others() {
+    ask "$1" "$endpoints" "$endpoint"
 }
 
 refusals() {
@@ -189,15 +194,21 @@ refuse_second_store() {
         "one: $(replacement_command)"
 }
 
+# The folder for a restore has dropped the old cell's hosts.
+check_old_cell_is_down() {
+    asked=$(sed -n 's/^dropped=\([][a-z0-9_.:-]*\).*/\1/p' "$manifest"; echo "$endpoints")
+    ! ask "$stage" "$asked" "$endpoint" | grep -q '"serving":true' ||
+        die "the cell $cell is still serving; a restored one would grant the same locks. If" \
+            "lockctl setup has dropped its hosts, deliver no folder to them, and return to a" \
+            "copy of the cell's folder"
+}
+
 # The machine may have been installed again, so only the cell knows.  A cell forms with the
 # stores of all founders, and a replica that joins gets its vote with a store.
 check_never_had_store() {
     # A replica that hasn't joined yet lists all its peers as voters.
     answers=$(ask_others "$stage" | sed '/"cell_id":"0*"/d')
-    if [ -n "$backup" ]; then
-        ! echo "$answers" | grep -q '"serving":true' ||
-            die "the cell $cell is still serving; a restored one would grant the same locks"
-    elif [ "$(cat "$files/has-store" 2>/dev/null)" = "$own" ]; then
+    if [ "$(cat "$files/has-store" 2>/dev/null)" = "$own" ]; then
         refuse_second_store "on this machine"
     elif [ -n "$existing" ]; then
         refuse_second_store "before lockctl setup took its cell over"
@@ -212,7 +223,7 @@ check_never_had_store() {
         refuse_second_store "it has run as a read replica"
     fi
     refusal=$(echo "$answers" | refusals | first_error)
-    [ -z "$refusal" ] || [ -n "$force$backup" ] ||
+    [ -z "$refusal" ] || [ -n "$force" ] ||
         die "can't ask whether replica $replica has had a store: $refusal. If another cell" \
             "needs that port, give lockctl setup a different one, as HOST:PORT. Otherwise copy" \
             "the newest folder, or stop the replica of an earlier cell there"
@@ -330,12 +341,15 @@ replica_ids() {
     sed -n 's/.*"cell_id":"[0-9a-f]*","replica":\([0-9]*\),.*/\1/p'
 }
 
+installed_endpoints() {
+    field "$files/manifest" endpoints '][a-z0-9_.:,-'
+}
+
 # Like ask_others with the installed certificates, but includes this replica and those that the
 # folder drops, and omits removed ones.  A replica that was removed while it was down still lists
 # itself, so the master's list counts, or else the lists of the replicas that the folder keeps.
 ask_members() {
-    asked=$endpoints,$(field "$files/manifest" endpoints '][a-z0-9_.:,-')
-    answers=$(endpoint='' endpoints=$asked && ask_others "$files")
+    answers=$(ask "$files" "$endpoints,$(installed_endpoints)" '')
     lists=$(echo "$answers" | grep '"serving":true' | grep '{"id":[0-9]*,"peer":') ||
         lists=$(echo "$answers" | while read -r answer; do
             ! is_kept "$(echo "$answer" | replica_ids)" || echo "$answer"
@@ -354,8 +368,10 @@ is_kept() {
 # The folder revokes the replicas that it drops, which would cut members off.  This machine's
 # files may never have named them, but its own replica does.
 check_dropped_have_left() {
-    ! cmp -s "$stage/crl.pem" "$files/crl.pem" || return 0
-    for id in $(ask_members | replica_ids); do
+    gone=$(installed_endpoints | tr , '\n' | grep -vxF "$(echo "$endpoints" | tr , '\n')") ||
+        ! cmp -s "$stage/crl.pem" "$files/crl.pem" || return 0
+    members=$(ask_members)
+    for id in $(echo "$members" | replica_ids); do
         [ "$id" -le "${last_id:-$id}" ] ||
             die "$folder doesn't know replica $id, which is running, so it comes from an old" \
                 "copy of the cell's folder. Repeat there the lockctl setup --add and --remove" \
@@ -363,6 +379,13 @@ check_dropped_have_left() {
         is_kept "$id" ||
             die "$folder drops replica $id, which is still running. First take it out of the cell" \
                 "with lockctl member remove or replace, and stop it; or use --force"
+    done
+    for address in $gone; do
+        id=$(echo "$members" | grep -F "\"$address\",\"status\"" | replica_ids)
+        [ -z "$id" ] ||
+            die "$folder gives the id $id to a different host, but that replica is running at" \
+                "$address. Start again from the old copy of the cell's folder, and first repeat" \
+                "there the lockctl setup commands since that copy; or use --force"
     done
 }
 
@@ -377,6 +400,14 @@ check_knows_replicas() {
             "lockctl setup --add and --remove commands since the copy. If you can't, and none of" \
             "these replicas is a member, set last_id in DIR/cell.json to $id, and revoke each:" \
             "lockctl cert --dir DIR/tls revoke lockd://$cell/replica/$id; or use --force"
+}
+
+# With a read-only certificate, a voter's votes wouldn't count.
+check_stays_voter() {
+    ! grep -q '^read_replica=yes' "$manifest" || grep -q '^read_replica=yes' "$files/manifest" ||
+        die "$folder has a read-only certificate, so it comes from a copy DIR of the cell's" \
+            "folder that predates this replica's promotion. Repeat that: lockctl setup --dir DIR" \
+            "--promote $endpoint; or use --force"
 }
 
 # During a change of the CA, each step must be complete on all machines before the next begins.
@@ -520,10 +551,12 @@ make_store() {
         report=$(lockd restore "$backup" ${revoke:+--revoke-credentials} \
             ${group:+"--group=$group"} --config "$config")
         printf '%s\n' "$report" | sed '/^Next:/,$d'
-        echo "Next: drop the old cell's other hosts with lockctl setup --remove, and --add new" \
-            "ones.  If replica $replica was in the old cell too, a lost machine or disk still has" \
-            "its key.  In that case, replace this replica once the cell has three voters:" \
-            "$(replacement_command)"
+        [ "$endpoints" = "$endpoint" ] ||
+            echo "The keys of the old cell's other hosts are still valid; drop those hosts with" \
+                "lockctl setup --remove."
+        echo "Next: add hosts with lockctl setup --add.  If replica $replica was in the old cell" \
+            "too, a lost machine or disk still has its key.  In that case, replace this replica" \
+            "once the cell has three voters: $(replacement_command)"
     elif [ "$joins" = yes ]; then
         as_service lockd init --join --config "$config" >/dev/null
     else
@@ -653,17 +686,24 @@ fi
 [ -n "$known$force" ] || check_ports_are_free
 [ -n "$force" ] || check_readmits_nobody
 if has_store "$store"; then
-    [ -z "$backup" ] || die "$store already has a store; a backup can't be restored over one"
+    [ -z "$backup" ] ||
+        die "$store already has a store; a backup can't be restored over one. If you made that" \
+            "store by mistake, and it has never served, stop its replica and delete it"
     if [ -z "$force" ] && [ -n "$known" ]; then
         check_dropped_have_left
         check_others_agree
     elif [ -z "$force" ] && [ -n "$existing" ]; then
         check_takeover
     fi
+elif [ -n "$backup" ]; then
+    check_old_cell_is_down
 else
     check_never_had_store
 fi
-[ -z "$known" ] || [ -n "$force" ] || check_knows_replicas
+if [ -z "$force" ] && [ -n "$known" ]; then
+    check_knows_replicas
+    check_stays_voter
+fi
 
 fresh=yes ran=''
 recorded=$(cat "$files/has-store" 2>/dev/null) || true

@@ -526,6 +526,35 @@ def _():
         wait_refused(site, "x")
 
 
+@case("an old copy of the folder can't give the id of a running replica to a different host")
+def _():
+    with running(1) as site:
+        first, added, other = site.machines[0], site.machine(), site.machine()
+        ok(site.shell("cp -r a old"))
+        follow(site, ok(setup(site, f"--add {added.host}")))
+        ok(site.shell("rm -r a; cp -r old a"))
+        ok(setup(site, f"--add {other.host}"))
+        fails(OTHER, first.try_install(), "gives the id 2 to a different host", added.host)
+        ok(site.shell("rm -r a; cp -r old a"))
+        ok(setup(site, f"--add {added.host}"))
+        follow(site, ok(setup(site, "--update")))
+
+
+@case("an old copy of the folder can't make a promoted replica read-only again")
+def _():
+    with running(1) as site:
+        far = site.machine()
+        follow(site, ok(setup(site, f"--add-read-replica {far.host}")))
+        ok(site.shell("cp -r a old"))
+        follow(site, ok(setup(site, f"--promote {far.host}")))
+        ok(site.shell("mv a new; mv old a; lockctl cert --dir a/tls merge-crl new/tls/crl.pem"))
+        ok(setup(site, "--update"))
+        said = fails(OTHER, far.try_install(), "predates this replica's promotion")
+        ok(site.shell(command(said, "lockctl setup", DIR="a")))
+        follow(site, ok(setup(site, "--update")))
+        assert health(site).startswith(b"healthy: 2 voters")
+
+
 def lose_cell(site):
     """Leaves a backup, and the keys of the lost machines in the folder `lost`."""
     ok(site.admin("lockctl put motd hello; lockctl backup a.backup; cp -r a/tls lost"))
@@ -538,17 +567,65 @@ def wait_lost_refused(site, replica):
     wait_for(f"the refusal of replica {replica}", lambda: b"revoked" in site.admin(ask).stderr)
 
 
-@case("a cell that is restored as the manual says refuses the keys of all lost machines")
-def _():
+def drop_all_as_in_the_manual(site):
     drop, = re.findall(r"^\$ (lockctl setup .*)",
                        section("operating/backup.md", "Take and restore a backup"), re.M)
+    return site.shell(re.sub(r"10\.0\.0\.(\d)", lambda n: site.machines[int(n[1]) - 1].host, drop))
+
+
+@case("a restore as in the manual revokes all lost machines, even those that the folder lacks")
+def _():
     with running(3) as site:
+        first = site.machines[0]
+        ok(site.shell("cp -r a old"))
+        ok(setup(site, f"--add {site.address}:7408 --add {site.address}:7409"))
+        ok(site.shell("lockctl cert --dir a/tls replica other 1 127.0.0.1"))
+        ok(site.shell("sleep 1"))  # The revocation covers only earlier seconds.
         lose_cell(site)
-        ok(site.shell(re.sub(r"10\.0\.0\.(\d)", lambda n: site.machines[int(n[1]) - 1].host, drop)))
-        site.machines[0].install("--restore a.backup")
+        ok(site.shell("rm -r a; mv old a"))
+        said = told(drop_all_as_in_the_manual(site), "None of the old replicas is left")
+        assert command(said, "lockd-install", BACKUP="b").endswith(f" --restore b {first.name}")
+        assert "other hosts" not in first.install("--restore a.backup")
         assert ok(site.admin("lockctl get motd")) == "hello"
-        for replica in (1, 2, 3):
+        for replica in (1, 2, 3, 4, 5):
             wait_lost_refused(site, replica)
+        ok(site.admin("lockctl --cert lost/replica-1-other.pem --key lost/replica-1-other.key "
+                      "whoami"))
+        done = setup(site, f"--add {site.machines[1].host} --add {site.machines[2].host}")
+        assert not done.stderr, done
+        follow(site, ok(done), skip=[])
+        wait_for("three voters", lambda: b" 3 voters, survives 1" in health(site), 30)
+
+
+@case("a restore as in the manual is refused while the dropped hosts still serve")
+def _():
+    with running(3) as site:
+        first = site.machines[0]
+        ok(site.admin("lockctl backup a.backup"))
+        first.wipe()
+        ok(site.admin("lockctl put motd hello"))
+        ok(drop_all_as_in_the_manual(site))
+        ok(setup(site, "--update"))
+        fails(OTHER, first.try_install(options="--restore a.backup"), "is still serving")
+
+
+@case("the only host that is added in place of all others is a voter")
+def _():
+    with new_site() as site:
+        hosts = [f"{site.address}:{port}" for port in (7407, 7408, 7409)]
+        ok(site.shell(f"lockctl setup a {hosts[0]}"))
+        ok(setup(site, f"--add-read-replica {hosts[1]}"))
+        ok(setup(site, f"--remove {hosts[1]} --remove {hosts[0]} --add {hosts[2]}"))
+        replica, = json.loads((site.folder / "a/cell.json").read_text())["replicas"]
+        assert not replica["read_replica"]
+
+
+@case("a restore warns if the folder still has other hosts")
+def _():
+    with running(1) as site:
+        ok(setup(site, f"--add-read-replica {site.address}:7409"))
+        lose_cell(site)
+        assert "other hosts are still valid" in site.machines[0].install("--restore a.backup")
 
 
 @case("a replica that was restored under its old id is replaced as lockd-install says")

@@ -303,6 +303,12 @@ static bool write_manifest(const struct folders *f, const char *folder,
             r->joins ? "yes" : "no", plan_address(&r->host, 0, address));
     put_endpoints(t.file, &f->plan, /* only_voters= */ false);
     fprintf(t.file, "\nlast_id=%u\n", f->plan.last_id);
+    for (size_t i = 0; i < f->plan.dropped_count; i++) {
+        fprintf(t.file, "dropped=%s\n", plan_address(&f->plan.dropped[i], 0, address));
+    }
+    if (r->read_replica) {
+        fputs("read_replica=yes\n", t.file);
+    }
     if (r->own != NULL) {
         fputs("existing=yes\n", t.file);
         put_issued(t.file, r);

@@ -241,12 +241,21 @@ size_t plan_count_voters(const struct plan_replica *replicas, size_t count)
     return voters;
 }
 
+static void remember_dropped(struct setup_plan *plan, const struct plan_host *host)
+{
+    if (plan->dropped_count == PLAN_REPLICAS_MAX) {
+        memmove(plan->dropped, plan->dropped + 1, --plan->dropped_count * sizeof *host);
+    }
+    plan->dropped[plan->dropped_count++] = *host;
+}
+
 bool plan_remove(struct setup_plan *plan, const struct plan_host *host,
                  struct plan_replica *ret_replica)
 {
     struct plan_replica *r = plan_find(plan, host);
     if (r != NULL) {
         *ret_replica = *r;
+        remember_dropped(plan, &r->host);
         memmove(r, r + 1, (--plan->count - (size_t)(r - plan->replicas)) * sizeof *r);
     }
     return r != NULL;
@@ -298,6 +307,19 @@ static bool read_replica(struct setup_plan *plan, json_t *object, json_int_t las
     return json_array_extend(r->issued, issued) == 0;
 }
 
+static bool read_dropped(struct setup_plan *plan, const json_t *list)
+{
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        const char *address = json_string_value(json_array_get(list, i));
+        struct plan_host host;
+        if (address == NULL || !plan_parse_host(plan->ctl, address, &host)) {
+            return false;
+        }
+        remember_dropped(plan, &host);
+    }
+    return list == NULL || json_is_array(list);
+}
+
 bool plan_read(struct setup_plan *plan, const char *path)
 {
     json_error_t error;
@@ -320,6 +342,7 @@ bool plan_read(struct setup_plan *plan, const char *path)
         const char *name = json_string_value(json_array_get(balancers, i));
         good = name != NULL && plan_add_balancer(plan->ctl, &plan->balancers, name);
     }
+    good = good && read_dropped(plan, json_object_get(root, "dropped"));
     plan->last_id = (uint16_t)last_id;
     json_decref(root);
     if (!good) {
@@ -327,6 +350,21 @@ bool plan_read(struct setup_plan *plan, const char *path)
                     "lockctl setup didn't write this file; restore it from a copy");
     }
     return good;
+}
+
+/* NULL: out of memory. */
+static json_t *dropped_to_json(const struct setup_plan *plan)
+{
+    json_t *list = json_array();
+    for (size_t i = 0; i < plan->dropped_count; i++) {
+        char address[PLAN_ADDRESS_SIZE];
+        plan_address(&plan->dropped[i], 0, address);
+        if (json_array_append_new(list, json_string(address)) != 0) {
+            json_decref(list);
+            return NULL;
+        }
+    }
+    return list;
 }
 
 json_t *plan_to_json(const struct setup_plan *plan)
@@ -352,9 +390,10 @@ json_t *plan_to_json(const struct setup_plan *plan)
             balancers = NULL; /* So json_pack() fails. */
         }
     }
-    return json_pack("{s:s, s:s, s:s, s:s, s:I, s:i, s:o, s:o}", "cell", plan->cell, "admin",
+    return json_pack("{s:s, s:s, s:s, s:s, s:I, s:i, s:o, s:o, s:o}", "cell", plan->cell, "admin",
                      plan->admin, "id", plan->id, "ca", plan->ca, "version", plan->version,
-                     "last_id", plan->last_id, "replicas", replicas, "balancers", balancers);
+                     "last_id", plan->last_id, "replicas", replicas, "dropped",
+                     dropped_to_json(plan), "balancers", balancers);
 }
 
 void plan_free_replica(struct plan_replica *r)

@@ -62,6 +62,9 @@ struct setup_plan {
     uint16_t last_id; /* The highest id that a replica has ever had. */
     struct plan_replica replicas[PLAN_REPLICAS_MAX];
     size_t count;
+    /* The hosts that were removed last, oldest first.  A restore asks whether they still serve. */
+    struct plan_host dropped[PLAN_REPLICAS_MAX];
+    size_t dropped_count;
     struct plan_balancers balancers;
 };
 

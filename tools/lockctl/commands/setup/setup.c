@@ -332,8 +332,9 @@ static enum exit_code change_plan(struct setup *s)
             return EXIT_USAGE;
         }
         struct plan_replica *added = &plan->replicas[plan->count - 1];
-        added->read_replica =
-            s->to_add.read_replica[i] || (i < s->to_remove.count && s->removed[i].read_replica);
+        const bool is_alone = plan->count == 1 && s->to_add.count == 1;
+        added->read_replica = s->to_add.read_replica[i] ||
+                              (!is_alone && i < s->to_remove.count && s->removed[i].read_replica);
         /* A replacement on the same host reuses the old instance, so lockd-install makes sure
          * that the old store is gone. */
         for (size_t k = 0; k < s->to_remove.count; k++) {
@@ -378,6 +379,10 @@ static enum exit_code change(struct setup *s)
         return code;
     }
     block_signals();
+    /* After a disaster, the folder may be an old copy that doesn't know all lost replicas. */
+    if (kept == 0 && !cert_revoke_cell(&s->folders.tls, s->folders.plan.cell)) {
+        return EXIT_OTHER;
+    }
     code = s->renew ? issue_admin(&s->folders, s->days, /* renew= */ true) : EXIT_DONE;
     for (size_t i = 0; code == EXIT_DONE && i < count; i++) {
         code = i >= kept || is_renewed(s, i) ? issue_replica(&s->folders, i, s->days) : EXIT_DONE;

@@ -67,6 +67,12 @@ static void warn_of_size(const struct setup_plan *plan, const struct plan_change
 
 void steps_print(const struct setup_plan *plan, const struct plan_change *change, const char *dir)
 {
+    if (change->added_count == plan->count && !change->is_new) {
+        char folder[PLAN_ADDRESS_SIZE];
+        printf("None of the old replicas is left.  If the cell is lost, skip the steps below, "
+               "and run on one host: lockd-install --restore BACKUP %s\n",
+               plan_folder(&plan->replicas[0].host, folder));
+    }
     if (change->added_count + change->removed_count > 0) {
         printf("Change the cell's members, unless a recovery or restore has done that:\n");
         put_source(dir);
