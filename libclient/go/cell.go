@@ -23,7 +23,6 @@ const (
 type cell struct {
 	client       *Client
 	given        []string
-	learned      []string
 	id, name     string
 	epoch        uint64
 	link         *link
@@ -57,8 +56,11 @@ func (c *cell) search() *round {
 	if c.round == nil {
 		c.round = &round{done: make(chan struct{})}
 		// The replica that has just failed comes last, because it may be silent.
-		var addresses, last []string
-		for _, address := range union(c.given, c.learned...) {
+		var learned, addresses, last []string
+		if c.link != nil && !c.client.config.OnlyGiven {
+			learned = c.link.learned()
+		}
+		for _, address := range union(c.given, learned...) {
 			if c.link != nil && address == c.link.address {
 				last = append(last, address)
 			} else {
@@ -132,13 +134,9 @@ func (c *cell) tryAll(r *round, addresses []string) {
 
 func (c *cell) adopt(l *link, status *result) {
 	l.established.Store(true)
-	c.link, c.failedRounds, c.staleUntil, c.learned = l, 0, 0, nil
+	l.learn(status)
+	c.link, c.failedRounds, c.staleUntil = l, 0, 0
 	c.name, c.id, c.epoch = status.Cell, status.CellID, status.Epoch
-	for _, member := range status.Members {
-		if member.Client != "" && !c.client.config.OnlyGiven {
-			c.learned = append(c.learned, member.Client)
-		}
-	}
 	for s := range c.client.sessions {
 		if s.cell == c {
 			c.client.keepAlive(s)

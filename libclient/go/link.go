@@ -24,6 +24,8 @@ const (
 	pingChecks     = 2  // Of silence while a reply is due.
 	idlePingChecks = 28 // Of silence otherwise. A watcher receives progress every 5 s.
 	deadChecks     = 6  // After a ping.
+	// Between requests for the cell's members, which may all be replaced during one connection.
+	membersChecks = 120
 	// After this many replies at once, a write waits briefly for their goroutines' next requests.
 	// The cell then needs half the processor time for them.
 	burst     = 4
@@ -52,6 +54,7 @@ type link struct {
 	burstAt  time.Time
 	pending  map[uint64]request
 	watchers map[uint64]func(*notice)
+	members  []string // Their addresses, from the latest status.
 }
 
 var noResult = &result{}
@@ -227,7 +230,7 @@ func (l *link) write() {
 func (l *link) checkSilence(life context.Context) {
 	ticker := time.NewTicker(silenceCheck)
 	defer ticker.Stop()
-	for silent, pingedAt := 0, 0; ; {
+	for checks, silent, pingedAt := 1, 0, 0; ; checks++ {
 		select {
 		case <-l.closed:
 			return
@@ -245,9 +248,36 @@ func (l *link) checkSilence(life context.Context) {
 			l.drop("no answer")
 		} else if pingedAt == 0 && (isDue && silent > pingChecks || silent > idlePingChecks) {
 			pingedAt = silent
-			l.send("cell.status", object{})
+			l.askStatus()
+		} else if checks%membersChecks == 0 {
+			l.askStatus()
 		}
 	}
+}
+
+func (l *link) askStatus() {
+	_ = l.post("cell.status", object{}, func(status *result, err *Error) {
+		if err == nil {
+			l.learn(status)
+		}
+	})
+}
+
+func (l *link) learn(status *result) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.members = nil
+	for _, member := range status.Members {
+		if member.Client != "" {
+			l.members = append(l.members, member.Client)
+		}
+	}
+}
+
+func (l *link) learned() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.members
 }
 
 func (l *link) read() {

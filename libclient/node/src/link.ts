@@ -12,6 +12,8 @@ const CHECK_MS = 250;
 const PING_CHECKS = 2; // Of silence while a reply is due.
 const IDLE_PING_CHECKS = 28; // Of silence otherwise.  A watcher receives progress every 5 s.
 const DEAD_CHECKS = 6; // After a ping.
+// Between requests for the cell's members, which may all be replaced during one connection.
+const MEMBERS_CHECKS = 120;
 
 export type Params = Record<string, unknown>;
 
@@ -19,6 +21,10 @@ export interface Notice {
   readonly watch?: number;
   readonly event?: unknown;
   readonly cursor?: string;
+}
+
+export interface Members {
+  readonly members?: readonly { readonly client?: string }[];
 }
 
 interface Message {
@@ -43,12 +49,15 @@ export class Link {
   misconfigured = false;
   /** The link leads to the master, so an error with `reconnect` closes it. */
   established = false;
+  /** The members' addresses, from the latest status. */
+  members: string[] = [];
   private readonly socket: net.Socket;
   private readonly timer = setInterval(() => this.checkSilence(), CHECK_MS);
   private readonly pending =
     new Map<number, { resolve(result: unknown): void; reject(error: Error): void }>();
   private input = "";
   private output = "";
+  private checks = 0;
   private silentChecks = 0;
   private pingedAt = Infinity;
 
@@ -98,6 +107,10 @@ export class Link {
     this.watchers.forEach((watcher) => watcher(undefined));
   }
 
+  learn({ members = [] }: Members): void {
+    this.members = members.flatMap((member) => member.client ?? []);
+  }
+
   flush(): void {
     if (this.reason === undefined && this.output !== "") {
       this.socket.write(this.output);
@@ -115,8 +128,14 @@ export class Link {
     } else if (this.pingedAt === Infinity &&
         this.silentChecks > (this.pending.size > 0 ? PING_CHECKS : IDLE_PING_CHECKS)) {
       this.pingedAt = this.silentChecks;
-      this.send("cell.status").catch(() => undefined);
+      this.askStatus();
+    } else if (++this.checks % MEMBERS_CHECKS === 0) {
+      this.askStatus();
     }
+  }
+
+  private askStatus(): void {
+    this.send<Members>("cell.status").then((status) => this.learn(status)).catch(() => undefined);
   }
 
   private receive(text: string): void {

@@ -2,7 +2,7 @@
 
 import { closed, hasCode, ignore, LockdError, messageOf, unavailable } from "./errors";
 import { Hosts, LOOKUP_MS, type Target } from "./hosts";
-import { Link } from "./link";
+import { Link, type Members } from "./link";
 import type { Settings } from "./options";
 import { now, pause } from "./time";
 import { Window } from "./window";
@@ -12,14 +12,13 @@ const ROUND_PAUSE_MS = 50;
 const ROUND_PAUSE_MS_MAX = 500;
 const STALE_MS = 10_000; // How long a master of an older epoch is refused.
 
-interface Status {
+interface Status extends Members {
   readonly cell: string;
   readonly cell_id: string;
   readonly epoch: number;
   readonly serving: boolean;
   readonly via?: number;
   readonly master?: string;
-  readonly members?: readonly { readonly client?: string }[];
 }
 
 /** The way to the master of one cell: finds it, and finds it again after a failover. */
@@ -30,7 +29,6 @@ export class Master {
   private link: Link | undefined;
   private connecting: Promise<Link> | undefined;
   private readonly trying = new Set<Link>();
-  private learned: string[] = [];
   private name: string | undefined;
   private epoch = 0;
   private failedRounds = 0;
@@ -74,7 +72,8 @@ export class Master {
     }
     // The replica that has just failed comes last, because it may be silent.
     const failed = this.link?.target.address;
-    const addresses = [...new Set([...this.given, ...this.learned])].sort(
+    const learned = this.settings.onlyGiven ? [] : (this.link?.members ?? []);
+    const addresses = [...new Set([...this.given, ...learned])].sort(
       (a, b) => Number(a === failed) - Number(b === failed),
     );
     const errors: unknown[] = [];
@@ -138,8 +137,7 @@ export class Master {
     this.name = status.cell;
     this.id = status.cell_id;
     this.epoch = status.epoch;
-    const members = this.settings.onlyGiven ? [] : (status.members ?? []);
-    this.learned = members.flatMap((member) => member.client ?? []);
+    link.learn(status);
     return link;
   }
 

@@ -5,6 +5,7 @@ registrations and mirrors."""
 from __future__ import annotations
 
 import base64
+import contextlib
 import itertools
 import json
 import signal
@@ -12,7 +13,7 @@ import time
 
 from harness.cell import STEADY, shared_cell
 from harness.drivers import LANGUAGES, SHORT_TIMEOUT_MS, connected, fails
-from harness.line_proxy import Gate, LosesAnswer
+from harness.line_proxy import Gate, LineProxy, LosesAnswer
 from harness.outcome import ok
 from harness.tap import PATIENCE, Threads, case, main, wait_for
 
@@ -394,6 +395,41 @@ def _(language, cell, d):
         wait_for("the new connection", lambda: ask("connected")["connected"])
         ask("close")
         assert not ask("connected")["connected"]
+
+
+class HidesMembers(LineProxy):
+    """Replaces the other replicas' addresses with its own at first, as if they joined later."""
+
+    def __init__(self, cell):
+        super().__init__(cell.master())
+        self.others = [r.client.encode() for r in cell.replicas if r.client != self.target]
+        self.hides, self.has_shown = True, False
+
+    def change(self, line, to_replica):
+        for address in self.others:
+            self.has_shown |= not self.hides and address in line
+            line = line.replace(address, self.address.encode()) if self.hides else line
+        return line
+
+
+@case("busy clients learn of replicas that have joined during their connection", seconds=90)
+def _():
+    with shared_cell(3, **STEADY) as cell, contextlib.ExitStack() as drivers:
+        with contextlib.ExitStack() as stack:
+            proxies = [stack.enter_context(HidesMembers(cell)) for _ in LANGUAGES]
+            asks = [drivers.enter_context(connected(language, cell, LOCKD_ENDPOINTS=proxy.address))
+                    for language, proxy in zip(LANGUAGES, proxies)]
+            locks = [ask("lock", name=f"joined/{number}") for number, ask in enumerate(asks)]
+            for proxy in proxies:
+                proxy.hides = False
+
+            def ask_all():
+                return all([ask("stat", name="joined")["directory"] for ask in asks])
+
+            wait_for("a new status", lambda: ask_all() and all(p.has_shown for p in proxies), 35)
+            assert ask_all()  # These replies follow the status.
+        for ask, lock in zip(asks, locks):
+            assert ask("is_held", guard=lock["sequencer"])["valid"]
 
 
 main()

@@ -35,7 +35,6 @@ final class Cell {
   Link link;
   private final Map<Session.Purpose, CompletableFuture<Session>> sessions =
       new EnumMap<>(Session.Purpose.class);
-  private List<String> learned = List.of();
   private String name;
   private long epoch;
   private CompletableFuture<Link> round;
@@ -64,7 +63,9 @@ final class Cell {
     }
     if (round == null) {
       Set<String> addresses = new LinkedHashSet<>(given);
-      addresses.addAll(learned);
+      if (link != null && !engine.onlyGiven) {
+        addresses.addAll(link.members);
+      }
       if (link != null && addresses.remove(link.target.address())) {
         addresses.add(link.target.address()); // The replica that has just failed may be silent.
       }
@@ -160,9 +161,7 @@ final class Cell {
         name = Json.text(success.status(), "cell");
         id = Json.text(success.status(), "cell_id");
         epoch = Json.number(success.status(), "epoch");
-        learned = Json.objects(success.status(), "members").stream()
-            .map(member -> Json.text(member, "client"))
-            .filter(address -> !address.isEmpty() && !engine.onlyGiven).toList();
+        link.learn(success.status());
         engine.connected(this);
       }
     }

@@ -13,6 +13,7 @@ import java.io.Reader;
 import java.net.Socket;
 import java.nio.charset.StandardCharsets;
 import java.security.cert.CertificateException;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
@@ -33,6 +34,8 @@ final class Link {
   private static final int PING_TICKS = 10; // Of silence while a reply is due.
   private static final int IDLE_PING_TICKS = 140; // Otherwise. Watches have progress every 5 s.
   private static final int DEAD_TICKS = 30; // After a ping.
+  // Between requests for the cell's members, which may all be replaced during one connection.
+  private static final int MEMBERS_TICKS = 600;
   // After this many replies at once, a write waits up to a millisecond for their threads' next
   // requests. The cell then needs half the processor time for them.
   private static final int BURST = 4;
@@ -50,6 +53,8 @@ final class Link {
   final Map<Long, Consumer<JsonObject>> watchers = new ConcurrentHashMap<>();
   /** The link leads to the master, so an error with "reconnect" closes it. */
   volatile boolean established;
+  /** The members' addresses, from the latest status. */
+  volatile List<String> members = List.of();
 
   private final Socket plain = new Socket();
   private final Map<Long, CompletableFuture<JsonObject>> pending = new ConcurrentHashMap<>();
@@ -59,6 +64,7 @@ final class Link {
   private volatile boolean isOver; // No more replies will be read.
   private int expected; // Requests that the last burst of replies may still cause.
   private long burstAt;
+  private int ticks;
   private int silentTicks;
   private int pingedAt;
 
@@ -197,8 +203,19 @@ final class Link {
       drop("no answer");
     } else if (pingedAt == 0 && silentTicks > (pending.isEmpty() ? IDLE_PING_TICKS : PING_TICKS)) {
       pingedAt = silentTicks;
-      send("cell.status", new JsonObject());
+      askStatus();
+    } else if (++ticks % MEMBERS_TICKS == 0) {
+      askStatus();
     }
+  }
+
+  private void askStatus() {
+    send("cell.status", new JsonObject()).thenAccept(this::learn);
+  }
+
+  void learn(JsonObject status) {
+    members = Json.objects(status, "members").stream().map(member -> Json.text(member, "client"))
+        .filter(address -> !address.isEmpty()).toList();
   }
 
   private LockdException fail(Exception e) {
