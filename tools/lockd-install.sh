@@ -197,10 +197,15 @@ refuse_second_store() {
 # The folder for a restore has dropped the old cell's hosts.
 check_old_cell_is_down() {
     asked=$(sed -n 's/^dropped=\([][a-z0-9_.:-]*\).*/\1/p' "$manifest"; echo "$endpoints")
-    ! ask "$stage" "$asked" "$endpoint" | grep -q '"serving":true' ||
+    answers=$(ask "$stage" "$asked" "$endpoint")
+    ! echo "$answers" | grep -q '"serving":true' ||
         die "the cell $cell is still serving; a restored one would grant the same locks. If" \
-            "lockctl setup has dropped its hosts, deliver no folder to them, and return to a" \
-            "copy of the cell's folder"
+            "lockctl setup has dropped its hosts, deliver no folder to them, and undo that"
+    # Such a replica has a certificate of this CA, but may not trust the CA's successor yet.
+    refusal=$(echo "$answers" | grep -F "refuses this side's certificate" | first_error)
+    [ -z "$refusal" ] || [ -n "$force" ] ||
+        die "can't ask whether the cell $cell is still serving: $refusal. Stop all of its" \
+            "replicas. If that one belongs to a different cell, use --force"
 }
 
 # The machine may have been installed again, so only the cell knows.  A cell forms with the

@@ -568,9 +568,10 @@ def wait_lost_refused(site, replica):
 
 
 def drop_all_as_in_the_manual(site):
-    drop, = re.findall(r"^\$ (lockctl setup .*)",
-                       section("operating/backup.md", "Take and restore a backup"), re.M)
-    return site.shell(re.sub(r"10\.0\.0\.(\d)", lambda n: site.machines[int(n[1]) - 1].host, drop))
+    commands = re.findall(r"^\$ (lockctl (?:cert|setup) .*)",
+                          section("operating/backup.md", "Take and restore a backup"), re.M)
+    return site.shell(re.sub(r"10\.0\.0\.(\d)", lambda n: site.machines[int(n[1]) - 1].host,
+                             "\n".join(commands)))
 
 
 @case("a restore as in the manual revokes all lost machines, even those that the folder lacks")
@@ -597,16 +598,52 @@ def _():
         wait_for("three voters", lambda: b" 3 voters, survives 1" in health(site), 30)
 
 
-@case("a restore as in the manual is refused while the dropped hosts still serve")
+@case("a restore as in the manual is refused while the dropped hosts serve, and can be undone")
 def _():
     with running(3) as site:
-        first = site.machines[0]
+        first, second, _ = site.machines
         ok(site.admin("lockctl backup a.backup"))
         first.wipe()
         ok(site.admin("lockctl put motd hello"))
-        ok(drop_all_as_in_the_manual(site))
+        said = told(drop_all_as_in_the_manual(site), "If the cell isn't lost, deliver nothing")
         ok(setup(site, "--update"))
         fails(OTHER, first.try_install(options="--restore a.backup"), "is still serving")
+        old_plan = re.search(r"cell\.json\.\d+", said)[0]
+        ok(site.shell(f"cd a; mv {old_plan} cell.json; cp {second.config.with_suffix('')}/crl.pem "
+                      "tls; lockctl setup --update"))
+        follow(site, ok(setup(site, f"--remove {first.host} --add {first.host}")))
+        assert ok(site.admin("lockctl get motd")) == "hello"
+
+
+@case("a restore is refused while an old replica runs that doesn't trust the new CA")
+def _():
+    with running(1) as site:
+        old, new = site.machines[0], site.machine()
+        ok(site.admin("lockctl backup a.backup; lockctl cert --dir a/tls new-ca"))
+        ok(setup(site, "--update"))
+        ok(setup(site, f"--remove {old.host} --add {new.host}"))
+        fails(OTHER, new.try_install(options="--restore a.backup"), "can't ask whether", old.host)
+        old.stop()
+        new.install("--restore a.backup")
+
+
+@case("an old copy of the folder can repeat the commands of a restore")
+def _():
+    with running(1) as site:
+        old, new = site.machines[0], site.machine()
+        ok(site.shell("cp -r a old"))
+        lose_cell(site)
+        ok(site.shell("lockctl cert --dir a/tls revoke 'lockd://a/replica/*'"))
+        ok(setup(site, f"--remove {old.host} --add {new.host}"))
+        new.install("--restore a.backup")
+        ok(site.shell("sleep 1; mv a new; mv old a"))
+        ok(setup(site, f"--remove {old.host} --add {new.host}"))
+        ok(site.shell("lockctl cert --dir a/tls merge-crl new/tls/crl.pem"))
+        ok(site.shell("lockctl cert --dir a/tls client x;"
+                      "lockctl cert --dir a/tls revoke a/tls/client-x.pem"))
+        follow(site, ok(setup(site, "--update")), skip=[])
+        wait_refused(site, "x")
+        ok(site.admin("lockctl --cert new/tls/replica-2.pem --key new/tls/replica-2.key whoami"))
 
 
 @case("the only host that is added in place of all others is a voter")

@@ -236,13 +236,16 @@ static enum exit_code write_lists(const struct maker *m)
     return EXIT_DONE;
 }
 
-/* Revokes the replica of a URI lockd://CELL/replica/ID. */
+/* Revokes the replica of a URI lockd://CELL/replica/ID, or all replicas if the ID is a star. */
 static bool revoke_uri(struct maker *m, const char *uri)
 {
     char cell[CERT_CELL_MAX_BYTES + 1] = "";
     int end = 0;
     uint64_t id = 0;
     (void)sscanf(uri, "lockd://%63[^/]/replica/%n", cell, &end);
+    if (end > 0 && strcmp(uri + end, "*") == 0) {
+        return cert_check_cell(m->ctl, cell) && cert_revoke_cell(&m->folder, cell);
+    }
     if (end == 0 || !parse_number(uri + end, &id) || id == 0 || id > UINT16_MAX) {
         print_error(m->ctl, uri, "a replica's URI has the form lockd://CELL/replica/ID");
         return false;
@@ -360,7 +363,7 @@ const struct command cert_command = {
                .help = "create client-NAME.pem and .key, for lockctl --cert and --key"},
               {.verb = "revoke", .operands = "FILE...",
                .help = "add certificates to crl.pem; lockd://CELL/replica/ID stands for all "
-                       "that this replica has had"},
+                       "that this replica has had, and the ID * for all replicas of a lost cell"},
               {.verb = "new-ca", .operands = "",
                .help = "add a second CA to ca.pem, ca.key and crl.pem; it signs all later "
                        "certificates, and those of the old CA stay valid"},

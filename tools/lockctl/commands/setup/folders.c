@@ -406,6 +406,14 @@ bool folders_write(const struct folders *f, const char *final_path)
     return good;
 }
 
+bool folders_keep_plan(const struct folders *f, char ret_name[PLAN_NAME_SIZE])
+{
+    char path[PATH_MAX];
+    snprintf(ret_name, PLAN_NAME_SIZE, "cell.json.%" JSON_INTEGER_FORMAT, f->plan.version);
+    json_t *plan = folders_path(f, "cell.json", path) ? folders_read_json(f, path) : NULL;
+    return plan != NULL && write_json(f, ".", ret_name, plan, /* r= */ NULL);
+}
+
 void folders_remove(const struct folders *f, const struct plan_host *host)
 {
     static const char *const names[] = {"manifest",    "lockd.json",  "ca.pem", "crl.pem",

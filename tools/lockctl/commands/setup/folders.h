@@ -39,6 +39,8 @@ json_t *folders_usual_config(const struct folders *f, const struct plan_replica 
 /* Writes all files, each of them atomically.  `final_path` is the absolute path that `dir` has,
  * or will have when it is complete. */
 bool folders_write(const struct folders *f, const char *final_path);
+/* Copies cell.json to a new name in the cell's folder, so that the operator can undo a change. */
+bool folders_keep_plan(const struct folders *f, char ret_name[PLAN_NAME_SIZE]);
 /* Deletes the host's folder, unless the user has put other files into it. */
 void folders_remove(const struct folders *f, const struct plan_host *host);
 

@@ -40,6 +40,7 @@ struct setup {
     char tls_dir[PATH_MAX];
     struct plan_replica removed[PLAN_REPLICAS_MAX]; /* In the order of `to_remove`. */
     struct plan_replica *promoted;                  /* NULL: none. */
+    char old_plan[PLAN_NAME_SIZE]; /* The name of a copy of cell.json; "": none was made. */
     /* The number of founders whose certificates are written. */
     size_t founders;
 };
@@ -85,7 +86,11 @@ static void print_next_steps(const struct setup *s, bool is_new)
                                        .added_count = s->to_add.count,
                                        .promoted = s->promoted,
                                        .is_new = is_new};
-    steps_print(plan, &change, s->dir);
+    if (s->old_plan[0] != 0) {
+        steps_print_restore(plan, s->dir, s->old_plan);
+    } else {
+        steps_print(plan, &change, s->dir);
+    }
 }
 
 /* ---------------------------------------------------------------------- new cell */
@@ -379,8 +384,7 @@ static enum exit_code change(struct setup *s)
         return code;
     }
     block_signals();
-    /* After a disaster, the folder may be an old copy that doesn't know all lost replicas. */
-    if (kept == 0 && !cert_revoke_cell(&s->folders.tls, s->folders.plan.cell)) {
+    if (kept == 0 && !folders_keep_plan(&s->folders, s->old_plan)) {
         return EXIT_OTHER;
     }
     code = s->renew ? issue_admin(&s->folders, s->days, /* renew= */ true) : EXIT_DONE;

@@ -67,12 +67,6 @@ static void warn_of_size(const struct setup_plan *plan, const struct plan_change
 
 void steps_print(const struct setup_plan *plan, const struct plan_change *change, const char *dir)
 {
-    if (change->added_count == plan->count && !change->is_new) {
-        char folder[PLAN_ADDRESS_SIZE];
-        printf("None of the old replicas is left.  If the cell is lost, skip the steps below, "
-               "and run on one host: lockd-install --restore BACKUP %s\n",
-               plan_folder(&plan->replicas[0].host, folder));
-    }
     if (change->added_count + change->removed_count > 0) {
         printf("Change the cell's members, unless a recovery or restore has done that:\n");
         put_source(dir);
@@ -93,4 +87,17 @@ void steps_print(const struct setup_plan *plan, const struct plan_change *change
         printf("Also update the cell's addresses in load balancers, monitoring and clients.\n");
     }
     warn_of_size(plan, change);
+}
+
+void steps_print_restore(const struct setup_plan *plan, const char *dir, const char *old_plan)
+{
+    char folder[PLAN_ADDRESS_SIZE];
+    printf("None of the old replicas is left, so you can only restore a lost cell.  Copy the "
+           "folder to its host, and run there as root:\n"
+           "  lockd-install --restore BACKUP %s\n",
+           plan_folder(&plan->replicas[0].host, folder));
+    printf("If the cell isn't lost, deliver nothing, and undo this in %s: replace cell.json with "
+           "%s, and tls/crl.pem with the copy on a host; then run lockctl setup --update.  To "
+           "move a running cell, add the new hosts first, and remove the old ones later.\n",
+           dir, old_plan);
 }

@@ -17,5 +17,7 @@ struct plan_change {
 
 /* `dir` is the cell's folder, as the operator has named it. */
 void steps_print(const struct setup_plan *plan, const struct plan_change *change, const char *dir);
+/* For a change that has kept no replica.  `old_plan` is the name of the earlier cell.json. */
+void steps_print_restore(const struct setup_plan *plan, const char *dir, const char *old_plan);
 
 #endif
