@@ -194,13 +194,14 @@ refuse_second_store() {
         "one: $(replacement_command)"
 }
 
-# The folder for a restore has dropped the old cell's hosts.
+# Also asks the hosts that lockctl setup has dropped, because a restore begins with dropping them.
 check_old_cell_is_down() {
     asked=$(sed -n 's/^dropped=\([][a-z0-9_.:-]*\).*/\1/p' "$manifest"; echo "$endpoints")
     answers=$(ask "$stage" "$asked" "$endpoint")
     ! echo "$answers" | grep -q '"serving":true' ||
         die "the cell $cell is still serving; a restored one would grant the same locks. If" \
-            "lockctl setup has dropped its hosts, deliver no folder to them, and undo that"
+            "lockctl setup has dropped its hosts, deliver no folder to them, and follow the" \
+            "steps that it printed to undo the change"
     # Such a replica has a certificate of this CA, but may not trust the CA's successor yet.
     refusal=$(echo "$answers" | grep -F "refuses this side's certificate" | first_error)
     [ -z "$refusal" ] || [ -n "$force" ] ||

@@ -24,7 +24,7 @@ const (
 	pingChecks     = 2  // Of silence while a reply is due.
 	idlePingChecks = 28 // Of silence otherwise. A watcher receives progress every 5 s.
 	deadChecks     = 6  // After a ping.
-	// Between requests for the cell's members, which may all be replaced during one connection.
+	// The number of checks between requests for the members, which can change during a connection.
 	membersChecks = 120
 	// After this many replies at once, a write waits briefly for their goroutines' next requests.
 	// The cell then needs half the processor time for them.

@@ -12,7 +12,7 @@ const CHECK_MS = 250;
 const PING_CHECKS = 2; // Of silence while a reply is due.
 const IDLE_PING_CHECKS = 28; // Of silence otherwise.  A watcher receives progress every 5 s.
 const DEAD_CHECKS = 6; // After a ping.
-// Between requests for the cell's members, which may all be replaced during one connection.
+// The number of checks between requests for the members, which can change during a connection.
 const MEMBERS_CHECKS = 120;
 
 export type Params = Record<string, unknown>;

@@ -337,6 +337,8 @@ static enum exit_code change_plan(struct setup *s)
             return EXIT_USAGE;
         }
         struct plan_replica *added = &plan->replicas[plan->count - 1];
+        /* A replacement has the kind of the replica that it replaces, but a cell's only replica
+         * must be a voter. */
         const bool is_alone = plan->count == 1 && s->to_add.count == 1;
         added->read_replica = s->to_add.read_replica[i] ||
                               (!is_alone && i < s->to_remove.count && s->removed[i].read_replica);

@@ -34,7 +34,7 @@ final class Link {
   private static final int PING_TICKS = 10; // Of silence while a reply is due.
   private static final int IDLE_PING_TICKS = 140; // Otherwise. Watches have progress every 5 s.
   private static final int DEAD_TICKS = 30; // After a ping.
-  // Between requests for the cell's members, which may all be replaced during one connection.
+  // The number of ticks between requests for the members, which can change during a connection.
   private static final int MEMBERS_TICKS = 600;
   // After this many replies at once, a write waits up to a millisecond for their threads' next
   // requests. The cell then needs half the processor time for them.
