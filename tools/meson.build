@@ -69,12 +69,13 @@ lockctl_exe = executable('lockctl',
   install: true)
 
 lockbench_exe = executable('lockbench',
+  'lockbench/app.c',
   'lockbench/cached.c', 'lockbench/cell.c', 'lockbench/clients.c', 'lockbench/contents.c',
   'lockbench/failover.c', 'lockbench/fill.c', 'lockbench/filler.c', 'lockbench/histogram.c',
   'lockbench/idle.c', 'lockbench/load.c', 'lockbench/lockbench.c', 'lockbench/meter.c',
   'lockbench/mix.c', 'lockbench/option_types.c', 'lockbench/options.c', 'lockbench/pace.c',
   'lockbench/reconnect.c', 'lockbench/report.c', 'lockbench/restart.c', 'lockbench/scale.c',
-  'lockbench/solo.c', 'lockbench/threads.c', 'lockbench/work.c',
+  'lockbench/solo.c', 'lockbench/threads.c', 'lockbench/values.c', 'lockbench/work.c',
   include_directories: root, dependencies: [lockd_dep, jansson, argp], install: true)
 
 lockdump_exe = executable('lockdump', 'lockdump.c', include_directories: root,

@@ -14,9 +14,10 @@
 
 enum { BATCH = 64 };
 
-static bool make_file(const struct solo *s, const struct sizes *sizes)
+static bool make_file(const struct solo *s, const struct settings *settings)
 {
-    char *value = sizes_value(sizes);
+    const struct sizes *sizes = &settings->value_bytes;
+    char *value = values_new_pool(settings);
     if (value == NULL || !solo_make_folder(s)) {
         free(value);
         return false;
@@ -66,7 +67,7 @@ bool cached_run(struct run *run)
 {
     struct solo s = {.client = NULL};
     const bool ready = solo_open(&s, run->endpoints, /* cache= */ true) &&
-                       make_file(&s, &run->settings->value_bytes);
+                       make_file(&s, run->settings);
     if (ready) {
         measure(&s, run);
     }

@@ -43,6 +43,10 @@ bool clients_call_all(struct clients *c, const char *what, uint32_t items,
                       clients_begin_call *begin, void *context);
 void clients_done(void *context, const struct lockd_answer *answer);
 
+/* Like clients_call_all(), for writes of up to `bytes`.  Large ones don't overload the cell. */
+bool clients_write_all(struct clients *c, uint32_t items, uint32_t bytes,
+                       clients_begin_call *begin, void *context);
+
 /* Makes BENCH_FOLDER, if it is missing. */
 bool clients_make_folder(struct clients *c);
 
@@ -52,7 +56,15 @@ struct rng {
 };
 
 void rng_seed(struct rng *r, uint32_t seed);
+uint32_t rng_below(struct rng *r, uint64_t limit);
 uint32_t sizes_draw(const struct sizes *s, struct rng *r);
+
+/* Allocates the bytes from which values are taken.  The caller frees them.  NULL: it failed
+ * with a message. */
+char *values_new_pool(const struct settings *s);
+
+/* Returns the start of a value, which is long enough for the largest size. */
+const char *values_draw(const char *pool, enum data data, struct rng *r);
 
 /* Many files below a folder, in directories of 1,000. */
 struct fill {
@@ -61,7 +73,8 @@ struct fill {
     uint32_t nodes;     /* Number of files. */
     const struct sizes *sizes;
     struct rng rng;
-    const char *value; /* Of the largest size. */
+    const char *pool; /* For values_draw(). */
+    enum data data;
 };
 
 const char *fill_name(const char *folder, uint32_t item, char ret_name[64]);

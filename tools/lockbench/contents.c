@@ -148,7 +148,7 @@ bool contents_open(struct contents *c, const struct settings *settings, const ch
                  .folder = CONTENTS_FOLDER,
                  .nodes = settings->nodes,
                  .sizes = &one_byte,
-                 .value = "0"},
+                 .pool = "0"},
         .sessions = calloc((size_t)settings->sessions + 1, sizeof(struct lockd_session *)),
         .locks = calloc(locks + 1, sizeof(struct lockd_lock *)),
         .watchers = calloc((size_t)settings->watches + 1, sizeof *c->watchers)};

@@ -53,21 +53,25 @@ enum lockd_rc fill_node(void *context, uint32_t item)
 {
     struct fill *f = context;
     char name[64];
+    const char *value = values_draw(f->pool, f->data, &f->rng);
     return lockd_put_async(clients_pick(f->clients, item), /* session= */ NULL,
-                           fill_name(f->folder, item, name), f->value,
+                           fill_name(f->folder, item, name), value,
                            sizes_draw(f->sizes, &f->rng), LOCKD_ANY, CALL_TIMEOUT_MS,
                            clients_done, f->clients);
 }
 
+bool clients_write_all(struct clients *c, uint32_t items, uint32_t bytes,
+                       clients_begin_call *begin, void *context)
+{
+    const uint32_t calls_max = c->calls_max, fitting = BYTES_AT_ONCE / (bytes + 1);
+    c->calls_max = fitting < calls_max ? fitting : calls_max;
+    const bool ok = clients_call_all(c, "nodes", items, begin, context);
+    c->calls_max = calls_max;
+    return ok;
+}
+
 bool fill_make(struct fill *f)
 {
-    const uint32_t calls_max = f->clients->calls_max;
-    const uint32_t fitting = BYTES_AT_ONCE / (sizes_largest(f->sizes) + 1);
-    if (!clients_call_all(f->clients, "directories", fill_directories(f), fill_directory, f)) {
-        return false;
-    }
-    f->clients->calls_max = fitting < calls_max ? fitting : calls_max;
-    const bool ok = clients_call_all(f->clients, "nodes", f->nodes, fill_node, f);
-    f->clients->calls_max = calls_max;
-    return ok;
+    return clients_call_all(f->clients, "directories", fill_directories(f), fill_directory, f) &&
+           clients_write_all(f->clients, f->nodes, sizes_largest(f->sizes), fill_node, f);
 }

@@ -11,7 +11,6 @@
 
 #include "tools/lockbench/contents.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 enum {
@@ -22,34 +21,14 @@ enum {
 
 /* ------------------------------------------------------------------ set up */
 
-/* The node on which a worker operates: its own, or the same for all. */
-static void name_node(const struct load *l, uint32_t number, char ret_name[64])
-{
-    static const struct {
-        const char *name;
-        bool shared;
-    } nodes[WORKLOADS_COUNT] = {[WORKLOAD_LOCK] = {"lock", false},
-                                [WORKLOAD_PUT] = {"key", false},
-                                [WORKLOAD_GET] = {"shared", true},
-                                [WORKLOAD_MIXED] = {"mixed", true}, /* The files' folder. */
-                                [WORKLOAD_HANDOFF] = {"handoff", true},
-                                [WORKLOAD_WATCH] = {"watched", true}};
-    const enum workload workload = l->settings->workload;
-    if (nodes[workload].shared) {
-        snprintf(ret_name, 64, BENCH_FOLDER "/%s", nodes[workload].name);
-    } else {
-        snprintf(ret_name, 64, BENCH_FOLDER "/%s-%u", nodes[workload].name, number);
-    }
-}
-
 static bool set_up(struct load *l, const char *endpoints)
 {
     const struct settings *s = l->settings;
     l->workers_count = s->workload == WORKLOAD_WATCH ? 1 + s->watchers : s->clients;
     l->workers = calloc(l->workers_count, sizeof *l->workers);
     l->fresh_name = bench_now_us(); /* So that successive runs use different names. */
-    l->value = sizes_value(&s->value_bytes);
-    if (l->workers == NULL || l->value == NULL) {
+    l->pool = values_new_pool(s);
+    if (l->workers == NULL || l->pool == NULL) {
         return bench_fail("not enough memory for %u clients", l->workers_count);
     }
     if (!clients_open(&l->clients, endpoints,
@@ -60,37 +39,57 @@ static bool set_up(struct load *l, const char *endpoints)
     for (uint32_t i = 0; i < l->workers_count; i++) {
         l->workers[i] =
             (struct worker){.load = l, .client = clients_pick(&l->clients, i), .next = i};
-        name_node(l, i, l->workers[i].name);
+        work_name_node(&l->workers[i]);
     }
     return true;
 }
 
-static enum lockd_rc begin_shared_file(void *context, uint32_t item)
+static enum lockd_rc begin_worker_file(void *context, uint32_t item)
 {
     struct load *l = context;
-    (void)item;
-    return lockd_put_async(l->workers[0].client, /* session= */ NULL, l->workers[0].name,
-                           l->value, sizes_largest(&l->settings->value_bytes), LOCKD_ANY,
-                           CALL_TIMEOUT_MS, clients_done, &l->clients);
+    return lockd_put_async(l->workers[item].client, /* session= */ NULL, l->workers[item].name,
+                           values_draw(l->pool, l->settings->data, &l->rng),
+                           sizes_largest(&l->settings->value_bytes), LOCKD_ANY, CALL_TIMEOUT_MS,
+                           clients_done, &l->clients);
+}
+
+/* Writes the files of the first `count` workers. */
+static bool make_worker_files(struct load *l, uint32_t count)
+{
+    return clients_write_all(&l->clients, count, sizes_largest(&l->settings->value_bytes),
+                             begin_worker_file, l);
+}
+
+static bool make_many_files(struct load *l, const char *folder)
+{
+    struct fill fill = {.clients = &l->clients,
+                        .folder = folder,
+                        .nodes = l->settings->names,
+                        .sizes = &l->settings->value_bytes,
+                        .rng = l->rng,
+                        .pool = l->pool,
+                        .data = l->settings->data};
+    return fill_make(&fill);
 }
 
 /* Makes what must exist before the first operation. */
 static bool make_files(struct load *l)
 {
-    const struct settings *s = l->settings;
-    struct fill mixed = {.clients = &l->clients,
-                         .folder = MIXED_FOLDER,
-                         .nodes = s->names,
-                         .sizes = &s->value_bytes,
-                         .rng = l->rng,
-                         .value = l->value};
+    const enum workload workload = l->settings->workload;
     if (!clients_make_folder(&l->clients)) {
         return false;
     }
-    if (s->workload == WORKLOAD_GET) {
-        return clients_call_all(&l->clients, "file", 1, begin_shared_file, l);
+    if (workload == WORKLOAD_GET) {
+        return make_worker_files(l, 1);
     }
-    return s->workload != WORKLOAD_MIXED || fill_make(&mixed);
+    if (workload == WORKLOAD_ELECT) {
+        return make_worker_files(l, l->workers_count);
+    }
+    if (workload == WORKLOAD_APP) {
+        return make_worker_files(l, l->workers_count) && make_many_files(l, APP_FOLDER) &&
+               app_set_watches(l);
+    }
+    return workload != WORKLOAD_MIXED || make_many_files(l, MIXED_FOLDER);
 }
 
 /* -------------------------------------------------------------------- run */
@@ -221,12 +220,14 @@ static void tear_down(struct load *l)
 {
     l->ending = true; /* Freeing a client ends its operations.  They must not begin new ones. */
     for (uint32_t i = 0; l->workers != NULL && i < l->workers_count; i++) {
-        lockd_watch_free(l->workers[i].watch);
+        for (uint32_t k = 0; k < WATCHES_EACH; k++) {
+            lockd_watch_free(l->workers[i].watches[k]);
+        }
     }
     pace_close(&l->pace);
     clients_close(&l->clients);
     free(l->workers);
-    free(l->value);
+    free(l->pool);
 }
 
 bool load_run(struct run *run)

@@ -8,6 +8,9 @@
 #include "tools/lockbench/clients.h"
 
 #define MIXED_FOLDER BENCH_FOLDER "/mixed"
+#define APP_FOLDER BENCH_FOLDER "/app"
+
+enum { WATCHES_EACH = 4 }; /* Of a worker of WORKLOAD_APP. */
 
 /* When operations are due, at a fixed rate. */
 struct pace {
@@ -33,9 +36,8 @@ void pace_set_timer(struct pace *p, bool wanted);
 struct worker {
     struct load *load;
     struct lockd_client *client;   /* Workers may share a client. */
-    struct lockd_session *session; /* WORKLOAD_LOCK and WORKLOAD_HANDOFF. */
+    struct lockd_session *session; /* If the workload has locks. */
     struct lockd_lock *lock;       /* Between acquire and release. */
-    struct lockd_watch *watch;     /* WORKLOAD_WATCH: of all workers but the first. */
     uint64_t generation;           /* Of the watched file, from the last event. */
     char name[64];                 /* The node on which the worker operates. */
     uint64_t begun_us;             /* At a fixed rate: when the operation was due. */
@@ -43,6 +45,9 @@ struct worker {
     uint64_t next;                 /* At a fixed rate: the number of its next operation. */
     bool ready;                    /* It has finished an operation, or its watch is set. */
     bool waits;                    /* It is idle until its next operation is due. */
+
+    /* With WORKLOAD_WATCH, all workers but the first have one. */
+    struct lockd_watch *watches[WATCHES_EACH];
 };
 
 struct load {
@@ -53,13 +58,13 @@ struct load {
     struct rng rng;
     struct worker *workers;
     uint32_t workers_count;
-    char *value;
+    char *pool; /* Of values. */
 
     /* How many workers are ready, have an operation in progress, have a session, and wait
      * until their next operation is due. */
     uint32_t ready, busy, sessions, waiting;
 
-    uint64_t fresh_name;  /* With --fresh: the number in the newest name. */
+    uint64_t fresh_name;  /* The number in the newest name of a lock. */
     uint64_t released_us; /* WORKLOAD_HANDOFF: when the lock was last released. */
 
     /* WORKLOAD_WATCH. */
@@ -71,6 +76,9 @@ struct load {
     bool measuring, ending;
 };
 
+/* Sets `name` to the worker's own node, or to the one that all workers share. */
+void work_name_node(struct worker *w);
+
 /* Starts a worker.  It repeats the operation of the workload until the load ends. */
 void work_start(struct worker *w);
 
@@ -80,5 +88,11 @@ void work_begin_due(struct worker *w);
 /* Random choices of WORKLOAD_MIXED: the number of a file, and whether to read it. */
 uint32_t mix_draw_file(const struct settings *s, struct rng *r);
 bool mix_draw_read(const struct settings *s, struct rng *r);
+
+enum app_operation { APP_GET, APP_PUT, APP_ORDER, APP_ELECTION };
+enum app_operation app_draw_operation(struct rng *r);
+
+/* Sets the watches of all workers.  False: it failed with a message. */
+bool app_set_watches(struct load *l);
 
 #endif

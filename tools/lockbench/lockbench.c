@@ -118,6 +118,7 @@ static bool run_workload(struct run *run)
         [WORKLOAD_LOCK] = load_run,         [WORKLOAD_HANDOFF] = load_run,
         [WORKLOAD_PUT] = load_run,          [WORKLOAD_GET] = load_run,
         [WORKLOAD_MIXED] = load_run,        [WORKLOAD_CACHED] = cached_run,
+        [WORKLOAD_ELECT] = load_run,        [WORKLOAD_APP] = load_run,
         [WORKLOAD_WATCH] = load_run,        [WORKLOAD_IDLE] = idle_run,
         [WORKLOAD_FAILOVER] = failover_run, [WORKLOAD_RECONNECT] = reconnect_run,
         [WORKLOAD_RESTART] = restart_run,   [WORKLOAD_SCALE] = scale_run};

@@ -9,6 +9,7 @@
  *         work.c          which operations
  *         pace.c          when, at a fixed rate
  *         mix.c           random sizes, names, and reads or writes
+ *         app.c           the mix of an application, and its watches
  *       cached.c        reads from a session's cache
  *       idle.c          sessions that do nothing
  *       failover.c      loss of the master
@@ -28,6 +29,7 @@
  *       clients.c       many clients in one thread
  *       solo.c          one client with a thread of its own
  *       cell.c          a cell started for one run
+ *       values.c        the bytes that are written
  *       fill.c          many files
  *       contents.c      files, sessions, locks, waiters, watches and writes
  *       filler.c        a process that fills the cell and keeps its sessions alive
@@ -67,6 +69,8 @@ enum workload {
     WORKLOAD_PUT,
     WORKLOAD_GET,
     WORKLOAD_MIXED,  /* Reads and writes of many files. */
+    WORKLOAD_ELECT,  /* Like WORKLOAD_LOCK, but the files have content. */
+    WORKLOAD_APP,    /* Reads, writes, locks with new names, elections and watches. */
     WORKLOAD_CACHED, /* One client reads a file from its session's cache. */
     WORKLOAD_WATCH,  /* One client writes a file that others watch. */
     WORKLOAD_IDLE,   /* Sessions that do nothing. */
@@ -83,6 +87,9 @@ enum loss { LOSS_KILL, LOSS_STOP, LOSS_TERM, LOSSES_COUNT };
 /* What is new in the name of each lock.  A lock with a new name is ephemeral. */
 enum fresh { FRESH_NONE, FRESH_FILE, FRESH_DIRECTORY };
 
+/* Whether all writes have the same bytes. */
+enum data { DATA_SAME, DATA_VARIED };
+
 enum { SIZES_MAX = 16 };
 
 /* Sizes of values.  Each is chosen with the probability share / sum of all shares. */
@@ -93,6 +100,9 @@ struct sizes {
     } of[SIZES_MAX];
 };
 
+/* The sizes of WORKLOAD_APP.  The file of an election has the largest. */
+extern const struct sizes app_sizes;
+
 /* The settings.  Each field has the name of its option.  NULL means "not given", and so does
  * 0 if the option doesn't allow it. */
 struct settings {
@@ -100,6 +110,7 @@ struct settings {
     uint32_t clients, connections, rate, watchers;
     enum lockd_level level;
     enum fresh fresh;
+    enum data data;
     struct sizes value_bytes;
     uint32_t reads, names, hot, hot_names, seed;
     double seconds, warmup;
@@ -131,9 +142,6 @@ const char *options_level_name(enum lockd_level level);
 
 uint32_t sizes_largest(const struct sizes *sizes);
 uint32_t sizes_mean(const struct sizes *sizes);
-
-/* Allocates a value of the largest size.  NULL: it failed with a message. */
-char *sizes_value(const struct sizes *sizes);
 
 /* ------------------------------------------------------------------ results */
 
@@ -184,6 +192,7 @@ struct result {
     uint64_t ops;                /* Operations that succeeded in the window. */
     uint64_t failures[RC_COUNT]; /* Operations that failed in it, by enum lockd_rc. */
     uint64_t gaps;               /* Events that reported a gap in a watch. */
+    uint64_t events;             /* WORKLOAD_APP: changes that watches reported. */
     uint64_t missed;             /* WORKLOAD_CACHED: cache misses, which count in `ops` too. */
     uint64_t late;               /* At a fixed rate: operations that began late. */
     uint64_t unbegun;            /* At a fixed rate: operations that were due at the end of

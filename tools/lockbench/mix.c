@@ -8,14 +8,13 @@
 #include "tools/lockbench/load.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 void rng_seed(struct rng *r, uint32_t seed)
 {
     *r = (struct rng){{0x330e, (unsigned short)(seed & 0xffff), (unsigned short)(seed >> 16)}};
 }
 
-static uint32_t draw_below(struct rng *r, uint64_t limit)
+uint32_t rng_below(struct rng *r, uint64_t limit)
 {
     return (uint32_t)(erand48(r->state) * (double)limit);
 }
@@ -36,7 +35,7 @@ uint32_t sizes_draw(const struct sizes *s, struct rng *r)
     if (s->count == 1) {
         return s->of[0].bytes;
     }
-    uint32_t drawn = draw_below(r, sum_of_shares(s)), i = 0;
+    uint32_t drawn = rng_below(r, sum_of_shares(s)), i = 0;
     while (drawn >= s->of[i].share) {
         drawn -= s->of[i++].share;
     }
@@ -61,31 +60,19 @@ uint32_t sizes_mean(const struct sizes *s)
     return (uint32_t)(sum / sum_of_shares(s));
 }
 
-char *sizes_value(const struct sizes *s)
-{
-    const size_t size = sizes_largest(s);
-    char *value = malloc(size + 1);
-    if (value == NULL) {
-        bench_fail("not enough memory for a value");
-        return NULL;
-    }
-    memset(value, 'v', size);
-    return value;
-}
-
 /* ---------------------------------------------------------------------- mixed */
 
 /* The first `hot_names` files are the hot ones. */
 uint32_t mix_draw_file(const struct settings *s, struct rng *r)
 {
     if (s->hot == 0) {
-        return draw_below(r, s->names);
+        return rng_below(r, s->names);
     }
-    return draw_below(r, 100) < s->hot ? draw_below(r, s->hot_names)
-                                       : s->hot_names + draw_below(r, s->names - s->hot_names);
+    return rng_below(r, 100) < s->hot ? rng_below(r, s->hot_names)
+                                      : s->hot_names + rng_below(r, s->names - s->hot_names);
 }
 
 bool mix_draw_read(const struct settings *s, struct rng *r)
 {
-    return draw_below(r, 100) < s->reads;
+    return rng_below(r, 100) < s->reads;
 }

@@ -21,6 +21,8 @@ enum {
     ITEMS_MAX = 10000000,
     IDLE_CLIENTS = 1000,
     SCALE_CLIENTS = 100,
+    MIXED_NAMES = 1000,
+    APP_NAMES = 10000,
     VALUE_MAX = 256 * 1024,
 };
 
@@ -28,6 +30,7 @@ static const char *const workload_names[] = {
     [WORKLOAD_LOCK] = "lock",         [WORKLOAD_HANDOFF] = "handoff",
     [WORKLOAD_PUT] = "put",           [WORKLOAD_GET] = "get",
     [WORKLOAD_MIXED] = "mixed",       [WORKLOAD_CACHED] = "cached-get",
+    [WORKLOAD_ELECT] = "elect",       [WORKLOAD_APP] = "app",
     [WORKLOAD_WATCH] = "watch",       [WORKLOAD_IDLE] = "idle",
     [WORKLOAD_FAILOVER] = "failover", [WORKLOAD_RECONNECT] = "reconnect",
     [WORKLOAD_RESTART] = "restart",   [WORKLOAD_SCALE] = "scale",
@@ -41,6 +44,7 @@ static const char *const loss_names[] = {
     [LOSS_KILL] = "kill", [LOSS_STOP] = "stop", [LOSS_TERM] = "term", NULL};
 static const char *const fresh_names[] = {
     [FRESH_NONE] = "none", [FRESH_FILE] = "file", [FRESH_DIRECTORY] = "directory", NULL};
+static const char *const data_names[] = {[DATA_SAME] = "same", [DATA_VARIED] = "varied", NULL};
 static const char *const tls_names[] = {"no", "yes", NULL};
 static const char *const output_names[] = {"simple", "json", NULL};
 
@@ -59,6 +63,7 @@ static const struct option_type
     level_type = {option_parse_word, option_word_to_json, level_names},
     loss_type = {option_parse_word, option_word_to_json, loss_names},
     fresh_type = {option_parse_word, option_word_to_json, fresh_names},
+    data_type = {option_parse_word, option_word_to_json, data_names},
     output_type = {option_parse_word, option_word_to_json, output_names},
     tls_type = {option_parse_word, option_word_to_json, tls_names},
     json_flag_type = {option_parse_second_word, option_no_json, output_names};
@@ -71,10 +76,11 @@ static const struct option_type
 /* Sets of workloads, named after the options that apply to them. */
 enum {
     ALL = (1U << WORKLOADS_COUNT) - 1,
-    RATE = BIT(LOCK) | BIT(PUT) | BIT(GET) | BIT(MIXED),
+    RATE = BIT(LOCK) | BIT(PUT) | BIT(GET) | BIT(MIXED) | BIT(ELECT) | BIT(APP),
     CLIENTS = RATE | BIT(HANDOFF) | BIT(IDLE),
     SECONDS = CLIENTS | BIT(CACHED) | BIT(WATCH),
-    VALUE_BYTES = BIT(PUT) | BIT(GET) | BIT(MIXED) | BIT(CACHED) | BIT(WATCH) | BIT(RESTART),
+    DATA = BIT(PUT) | BIT(MIXED) | BIT(WATCH),
+    VALUE_BYTES = DATA | BIT(GET) | BIT(ELECT) | BIT(CACHED) | BIT(RESTART),
     SEVERAL_SIZES = BIT(PUT) | BIT(MIXED) | BIT(RESTART),
     CONTENTS = RATE | BIT(SCALE),
 };
@@ -113,6 +119,8 @@ static const struct option_row {
      VALUE_BYTES,
      "Size of each value (default 256); put, mixed and restart accept several sizes, chosen at "
      "random in proportion to their shares"},
+    {"data", 0, "same|varied", 2, &data_type, FIELD(data), 0, 0, DATA,
+     "put, mixed, watch: write the same bytes each time (default), or random letters and digits"},
     {"level", 0, "LEVEL", 2, &level_type, FIELD(level), 0, 0, BIT(GET) | BIT(MIXED),
      "Consistency of reads: linearizable (default), lease, sequential or stale"},
     {"fresh", 0, "none|file|directory", 2, &fresh_type, FIELD(fresh), 0, 0, BIT(LOCK),
@@ -120,14 +128,14 @@ static const struct option_row {
      "(default none)"},
     {"reads", 0, "PERCENT", 2, &number_type, FIELD(reads), 0, 100, BIT(MIXED),
      "mixed: share of reads among all operations (default 90)"},
-    {"names", 0, "N", 2, &number_type, FIELD(names), 1, ITEMS_MAX, BIT(MIXED),
-     "mixed: number of files (default 1000)"},
+    {"names", 0, "N", 2, &number_type, FIELD(names), 1, ITEMS_MAX, BIT(MIXED) | BIT(APP),
+     "mixed, app: number of files (default 1000; app 10000)"},
     {"hot", 0, "PERCENT", 2, &number_type, FIELD(hot), 0, 100, BIT(MIXED),
      "mixed: share of operations that use the hot files (default 0)"},
     {"hot-names", 0, "N", 2, &number_type, FIELD(hot_names), 1, ITEMS_MAX, BIT(MIXED),
      "mixed: number of hot files (default 10)"},
-    {"seed", 0, "N", 2, &number_type, FIELD(seed), 0, UINT32_MAX, SEVERAL_SIZES,
-     "put, mixed, restart: seed of the random choices (default 1)"},
+    {"seed", 0, "N", 2, &number_type, FIELD(seed), 0, UINT32_MAX, SEVERAL_SIZES | BIT(APP),
+     "put, mixed, app, restart: seed of the random choices (default 1)"},
     {"watchers", 0, "N", 2, &number_type, FIELD(watchers), 1, CLIENTS_MAX, BIT(WATCH),
      "watch: number of clients that watch (default 100)"},
 
@@ -306,7 +314,8 @@ static const char *find_contradiction(const struct parsing *p)
     if (s->connections > clients) {
         return "there are more --connections than clients";
     }
-    if (s->value_bytes.count > 1 && (SEVERAL_SIZES & 1U << s->workload) == 0) {
+    if (p->given[index_of("value-bytes")] && s->value_bytes.count > 1 &&
+        (SEVERAL_SIZES & 1U << s->workload) == 0) {
         return "only put, mixed and restart accept several sizes for --value-bytes";
     }
     if (p->given[index_of("hot-names")] && s->hot == 0) {
@@ -348,6 +357,15 @@ static void set_dependent_defaults(struct settings *s)
                          ? IDLE_CLIENTS
                      : s->workload == WORKLOAD_SCALE ? SCALE_CLIENTS
                                                      : 1;
+    }
+    if (s->names == 0) {
+        s->names = s->workload == WORKLOAD_APP ? APP_NAMES : MIXED_NAMES;
+    }
+    if (s->workload == WORKLOAD_APP) {
+        s->value_bytes = app_sizes;
+    }
+    if (s->workload == WORKLOAD_APP || s->workload == WORKLOAD_ELECT) {
+        s->data = DATA_VARIED;
     }
     if (s->endpoints == NULL && s->cell == 0) {
         s->cell = CELL_REPLICAS;
@@ -404,7 +422,6 @@ static const struct settings defaults = {
     .watchers = 100,
     .value_bytes = {.count = 1, .of = {{.bytes = 256, .share = 1}}},
     .reads = 90,
-    .names = 1000,
     .hot_names = 10,
     .seed = 1,
     .seconds = 10,
@@ -422,6 +439,8 @@ static const char doc[] =
     "  put         each client writes its own file\n"
     "  get         all clients read the same file\n"
     "  mixed       clients read and write many files\n"
+    "  elect       each client locks and unlocks its own file, which has content\n"
+    "  app         a mix of reads, writes, new locks, elections and watches\n"
     "  cached-get  one client reads a file from its session's cache\n"
     "  watch       one client writes a file, and all watchers are notified\n"
     "  idle        sessions send nothing but KeepAlives\n"

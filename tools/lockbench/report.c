@@ -20,6 +20,8 @@ static const char *const latency_meanings[WORKLOADS_COUNT] = {
     [WORKLOAD_PUT] = "of the write",
     [WORKLOAD_GET] = "of the read",
     [WORKLOAD_MIXED] = "of reads and writes",
+    [WORKLOAD_ELECT] = "of the acquire",
+    [WORKLOAD_APP] = "of a read, a write, or an acquire and its release",
     [WORKLOAD_CACHED] = "of one read in 64",
     [WORKLOAD_WATCH] = "until the last watcher was notified",
     [WORKLOAD_FAILOVER] = "without a grant",
@@ -188,6 +190,7 @@ static json_t *run_to_json(const struct run *run)
                         has_level(s) ? json_string(options_level_name(s->level)) : json_null());
     json_object_set_new(object, "missed",
                         count_or_null(s->workload == WORKLOAD_CACHED, r->missed));
+    json_object_set_new(object, "events", count_or_null(s->workload == WORKLOAD_APP, r->events));
     json_object_set_new(object, "late", count_or_null(s->rate > 0, r->late));
     json_object_set_new(object, "unbegun", count_or_null(s->rate > 0, r->unbegun));
     add_peer_names(object, run);
@@ -229,6 +232,9 @@ static void print_work(const struct run *run)
         printf("rate       %u a second requested; %" PRIu64 " began late, %" PRIu64
                " were due at the end, but had not begun\n",
                s->rate, r->late, r->unbegun);
+    }
+    if (s->workload == WORKLOAD_APP) {
+        printf("watches    %" PRIu64 " events\n", r->events);
     }
     if (s->workload == WORKLOAD_CACHED) {
         printf("cache      %" PRIu64 " reads were cache misses\n", r->missed);

@@ -21,17 +21,17 @@ static bool make_files(const struct run *run)
 {
     const struct settings *s = run->settings;
     struct clients clients = {.epoll = -1};
-    char *value = sizes_value(&s->value_bytes);
+    char *pool = values_new_pool(s);
     struct fill fill = {.clients = &clients,
                         .folder = FOLDER,
                         .nodes = s->nodes,
                         .sizes = &s->value_bytes,
-                        .value = value};
+                        .pool = pool};
     rng_seed(&fill.rng, s->seed);
-    const bool ok = value != NULL && clients_open(&clients, run->endpoints, CLIENTS) &&
+    const bool ok = pool != NULL && clients_open(&clients, run->endpoints, CLIENTS) &&
                     clients_make_folder(&clients) && fill_make(&fill);
     clients_close(&clients);
-    free(value);
+    free(pool);
     return ok;
 }
 

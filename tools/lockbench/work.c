@@ -84,11 +84,36 @@ static void end_operation(struct worker *w, enum lockd_rc rc, uint64_t latency_u
 
 /* --------------------------------------------------------------- operations */
 
+void work_name_node(struct worker *w)
+{
+    static const struct {
+        const char *name;
+        bool shared;
+    } nodes[WORKLOADS_COUNT] = {[WORKLOAD_LOCK] = {"lock", false},
+                                [WORKLOAD_PUT] = {"key", false},
+                                [WORKLOAD_GET] = {"shared", true},
+                                [WORKLOAD_MIXED] = {"mixed", true}, /* The files' folder. */
+                                [WORKLOAD_ELECT] = {"election", false},
+                                [WORKLOAD_APP] = {"election", false},
+                                [WORKLOAD_HANDOFF] = {"handoff", true},
+                                [WORKLOAD_WATCH] = {"watched", true}};
+    const enum workload workload = w->load->settings->workload;
+    const uint32_t number = (uint32_t)(w - w->load->workers);
+    if (nodes[workload].shared) {
+        snprintf(w->name, sizeof w->name, BENCH_FOLDER "/%s", nodes[workload].name);
+    } else {
+        snprintf(w->name, sizeof w->name, BENCH_FOLDER "/%s-%u", nodes[workload].name, number);
+    }
+}
+
 static void on_released(void *context, const struct lockd_answer *answer)
 {
     struct worker *w = context;
     lockd_lock_free(w->lock);
     w->lock = NULL;
+    if (w->load->settings->workload == WORKLOAD_APP) {
+        w->latency_us = bench_now_us() - w->begun_us;
+    }
     end_operation(w, answer->rc, w->latency_us);
 }
 
@@ -169,7 +194,8 @@ static void on_written(void *context, const struct lockd_answer *answer)
 static enum lockd_rc begin_put(struct worker *w, lockd_done *done)
 {
     struct load *l = w->load;
-    return lockd_put_async(w->client, /* session= */ NULL, w->name, l->value,
+    const char *value = values_draw(l->pool, l->settings->data, &l->rng);
+    return lockd_put_async(w->client, /* session= */ NULL, w->name, value,
                            sizes_draw(&l->settings->value_bytes, &l->rng), LOCKD_ANY, OP_MS,
                            done, w);
 }
@@ -181,9 +207,8 @@ static enum lockd_rc begin_get(struct worker *w)
     return lockd_get_async(w->client, w->name, &options, OP_MS, on_done, w);
 }
 
-static enum lockd_rc begin_acquire(struct worker *w)
+static enum lockd_rc begin_acquire(struct worker *w, enum fresh fresh)
 {
-    const enum fresh fresh = w->load->settings->fresh;
     const struct lockd_lock_options options = {.size = sizeof options,
                                                .create = true,
                                                .ephemeral = fresh != FRESH_NONE,
@@ -196,13 +221,31 @@ static enum lockd_rc begin_acquire(struct worker *w)
                                /* ret_lock= */ NULL);
 }
 
+static enum lockd_rc begin_app_call(struct worker *w)
+{
+    struct load *l = w->load;
+    const enum app_operation operation = app_draw_operation(&l->rng);
+    if (operation == APP_ORDER) {
+        return begin_acquire(w, FRESH_FILE);
+    }
+    if (operation == APP_ELECTION) {
+        work_name_node(w);
+        return begin_acquire(w, FRESH_NONE);
+    }
+    fill_name(APP_FOLDER, rng_below(&l->rng, l->settings->names), w->name);
+    return operation == APP_GET ? begin_get(w) : begin_put(w, on_done);
+}
+
 static enum lockd_rc begin_call(struct worker *w)
 {
     struct load *l = w->load;
     switch (l->settings->workload) {
     case WORKLOAD_LOCK:
     case WORKLOAD_HANDOFF:
-        return begin_acquire(w);
+    case WORKLOAD_ELECT:
+        return begin_acquire(w, l->settings->fresh);
+    case WORKLOAD_APP:
+        return begin_app_call(w);
     case WORKLOAD_PUT:
         return begin_put(w, on_done);
     case WORKLOAD_GET:
@@ -280,7 +323,7 @@ static void begin_watch(struct worker *w)
     const struct lockd_watch_options options = {
         .size = sizeof options, .watched = LOCKD_WATCH_CONTENT, .told = on_event, .context = w};
     const enum lockd_rc rc =
-        lockd_watch_async(w->client, w->name, &options, READY_MS, on_watching, w, &w->watch);
+        lockd_watch_async(w->client, w->name, &options, READY_MS, on_watching, w, &w->watches[0]);
     if (rc != LOCKD_OK) {
         give_up(w, "watch of", rc);
     }
@@ -289,7 +332,8 @@ static void begin_watch(struct worker *w)
 void work_start(struct worker *w)
 {
     const enum workload workload = w->load->settings->workload;
-    if (workload == WORKLOAD_LOCK || workload == WORKLOAD_HANDOFF) {
+    if (workload == WORKLOAD_LOCK || workload == WORKLOAD_HANDOFF || workload == WORKLOAD_ELECT ||
+        workload == WORKLOAD_APP) {
         open_session(w);
     } else if (workload != WORKLOAD_WATCH) {
         continue_work(w);

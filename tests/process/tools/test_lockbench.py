@@ -8,10 +8,12 @@ import re
 
 from harness.cell import LOCKCTL, LOCKD, Cell, run, shared_cell
 from harness.outcome import fails, ok
+from harness.protection import ADMIN
 from harness.tap import Threads, case, main, note
 
 LOCKBENCH = LOCKCTL.with_name("lockbench")
 PAGE = pathlib.Path(__file__).resolve().parents[3] / "docs" / "reference" / "man" / "lockbench.1"
+FOLDER = "/ls/local/lockbench"
 SHORT = ("--seconds", "0.2", "--warmup", "0")
 OWN = ("--tls", "yes", "--lockd", LOCKD)  # For a cell that lockbench starts.
 # On a busy machine, a shorter lease could end during a run.
@@ -83,7 +85,8 @@ def target(cell):
 def _():
     loads = (("lock", "--clients", "4"), ("lock", "--clients", "6", "--connections", "2"),
              ("handoff", "--clients", "4"), ("put", "--clients", "4"), ("get", "--clients", "4"),
-             ("get", "--level", "stale"), ("cached-get",),
+             ("get", "--level", "stale"), ("cached-get",), ("elect", "--clients", "2"),
+             ("app", "--clients", "4", "--names", "20"),
              ("watch", "--watchers", "5"), ("watch", "--watchers", "5", "--connections", "2"),
              ("mixed", "--names", "20", "--reads", "50", "--hot", "80", "--hot-names", "2",
               "--value-bytes", "100:8,5000:1,262144:1", "--clients", "3"))
@@ -96,6 +99,7 @@ def _():
             check_threads(result, [replica.process.pid for replica in cell.replicas])
             assert (result["level"] is None) == (load[0] not in ("get", "mixed"))
             assert (result["missed"] is None) == (load[0] != "cached-get")
+            assert (result["events"] is None) == (load[0] != "app")
             assert result["late"] is None and result["unbegun"] is None
         with cell.client() as client:
             sizes = {client.call("node.stat", name=f"/ls/local/lockbench/mixed/0/{i}")
@@ -125,6 +129,61 @@ def _():
             assert result["errors"] == 0, result
             assert next_instance() - before > nodes_each * result["ops"], result
             assert not client.call("node.list", name="/ls/local/lockbench")["entries"]
+
+
+@case("--data varied writes different values, within a run and between runs", seconds=60)
+def _() -> None:
+    with Cell(count=1) as cell, cell.client() as client:
+        cell.start()
+
+        def written(*options: str) -> set[str]:
+            bench_until(has_ops, "put", "--clients", "4", *options, *target(cell))
+            return {client.call("node.get", name=f"{FOLDER}/key-{i}")["content"] for i in range(4)}
+
+        assert written() == {"v" * 256}
+        values = written("--data", "varied") | written("--data", "varied")
+        assert len(values) > 4, values
+        for value in values:
+            assert len(value) == 256 and value.isalnum() and len(set(value[-64:])) > 16, value
+
+
+@case("elect writes each client's file once, and then only locks it", seconds=60)
+def _() -> None:
+    with Cell(count=1) as cell, cell.client() as client:
+        cell.start()
+        for size in (100000, 0):
+            result = bench_until(lambda result: result["ops"] >= 20, "elect", "--clients", "2",
+                                 "--value-bytes", size, *target(cell))
+            assert result["errors"] == 0, result
+            for name in (f"{FOLDER}/election-0", f"{FOLDER}/election-1"):
+                stat = client.call("node.stat", name=name)["stat"]
+                assert stat["size"] == size and stat["lock_generation"] > 0, stat
+                assert stat["generation"] <= 4, stat  # bench_until() may take this many runs.
+                client.call("node.delete", name=name)
+
+
+@case("app mixes its operations, and needs rights only on its folder", seconds=120)
+def _() -> None:
+    with Cell(count=1) as cell, cell.client(ADMIN) as admin:
+        cell.start()
+        first = admin.call("node.create", name=FOLDER, kind="directory")["stat"]["instance"]
+        admin.call("node.set_acl", name=FOLDER, read="users", write="users", change="admins")
+        admin.call("node.set_acl", name="/ls/local", read="admins", write="admins")
+        for names, watchers_each in ((128, 0.5), (32, 2)):
+            result = bench_until(lambda result: result["ops"] >= 2000, "app", "--clients", "16",
+                                 "--names", names, *target(cell))
+            assert result["errors"] == 0, result
+            assert 0.14 < result["events"] / watchers_each / result["ops"] < 0.26, result
+        files = [admin.call("node.stat", name=f"{FOLDER}/app/0/{i}")["stat"] for i in range(128)]
+        assert {100, 1000} <= {file["size"] for file in files} <= {100, 1000, 10000}, files
+        elections = [admin.call("node.stat", name=f"{FOLDER}/election-{i}")["stat"]
+                     for i in range(16)]
+        assert {file["size"] for file in elections} == {10000}, elections
+        assert any(file["lock_generation"] for file in elections), elections
+        # Each order has created a node, and left none.
+        assert len(admin.call("node.list", name=FOLDER)["entries"]) == 17
+        last = admin.call("node.create", name=f"{FOLDER}/last", kind="file")["stat"]["instance"]
+        assert last - first > 400, (first, last)
 
 
 @case("idle keeps its sessions alive over the requested number of connections", seconds=60)
@@ -242,6 +301,8 @@ def _():
             (("put", "--value-bytes", "262145"), "--value-bytes"),
             (("put", "--value-bytes", "1:0"), "--value-bytes"),
             (("put", "--connections", "2"), "--connections"),
+            (("get", "--data", "varied"), "--data"),
+            (("app", "--value-bytes", "1"), "--value-bytes"),
             (("put", "--pids", "1"), "--pids"),
             (("put", "--endpoints", "a", "--cell", "1"), "--cell"),
             (("mixed", "--hot", "9", "--names", "9"), "--hot-names"),
@@ -261,7 +322,7 @@ def _():
     usage = run(LOCKBENCH, "--help").stdout.decode()
     options = set(re.findall(r"--([a-z-]+)", usage)) - {"help", "usage", "version"}
     workloads = set(re.findall(r"^  ([a-z-]+)  +[a-z]", usage, re.MULTILINE))
-    assert len(options) > 20 and len(workloads) == 12, (options, workloads)
+    assert len(options) > 20 and len(workloads) == 14, (options, workloads)
     members = set(bench_until(has_ops, "put", "--cell", "1"))
     for word in {f"--{option}" for option in options} | workloads | members:
         assert re.search(rf"(?<![\w-]){re.escape(word)}(?![\w-])", page), word
