@@ -78,9 +78,9 @@ count() {
     local program=$1 part=0 name times
     local profile=$counts/${program##*/bench_}
     local -a arguments=()
-    if [ "$program" = tests/bench/bench_store ]; then
-        arguments=("$work/store")
-    fi
+    case $program in
+    */bench_store | */bench_workloads) arguments=("$work/${program##*/bench_}") ;;
+    esac
     env -i "PATH=$PATH" "GLIBC_TUNABLES=$ANY_PROCESSOR" LD_BIND_NOW=1 \
         valgrind --quiet --tool=callgrind --toggle-collect=bench_measured --compress-strings=no \
         --dump-before=bench_print "--callgrind-out-file=$profile" \
