@@ -5,7 +5,7 @@
 #
 #     tests/bench/bench-table.sh [LOCKBENCH]
 #
-# Runs lock, put and get with 1, 64 and 256 clients, and a few other workloads.
+# Runs lock, put and get with 1, 64 and 256 clients, workloads that resemble use, and a few others.
 # Each point runs REPS times (3) for SECS seconds (10), with a cell of its own.  The points take
 # turns, so that changes on the machine affect all of them.  Prints Markdown: a line about the
 # machine, and the medians with their extremes.  Files are below DIR (TMPDIR, or /tmp), which
@@ -22,6 +22,8 @@ points=(
     "put --clients 1" "put --clients 64" "put --clients 256"
     "get --clients 1" "get --clients 64" "get --clients 256"
     "get --clients 64 --level stale" "cached-get" "watch --watchers 1000"
+    "put --clients 256 --data varied" "mixed --clients 256 --reads 0 --names 10000 --data varied"
+    "lock --clients 256 --fresh file" "elect --clients 256 --value-bytes 100000" "app --clients 256"
 )
 
 [ -x "$lockbench" ] || { echo "bench-table.sh: $lockbench is not there; build it first" >&2; exit 1; }
@@ -32,6 +34,7 @@ for ((rep = 1; rep <= reps; rep++)); do
     for point in "${points[@]}"; do
         echo "bench-table.sh: $rep of $reps: $point" >&2
         read -ra arguments <<<"$point"
+        printf '%s\t' "$point" >>"$results"
         "$lockbench" "${arguments[@]}" --seconds "$secs" --dir "$dir" --json \
             2>/dev/null >>"$results"
     done
@@ -41,18 +44,21 @@ cpu=$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -n 1)
 memory=$(awk '/^MemTotal/ { printf "%.0f GiB", $2 / 1048576 }' /proc/meminfo)
 disk=$(df --output=fstype "$dir" | tail -n 1)
 echo "$("$lockbench" --version), $(date -u +%F): $(nproc) processors (${cpu:-unknown}), $memory," \
-    "$(uname -sr), files on $disk; $reps runs of $secs s, values of 256 bytes."
+    "$(uname -sr), files on $disk; $reps runs of $secs s, values of 256 bytes by default."
 echo
 python3 - "$results" <<'END_OF_PYTHON'
 import json
+import re
 import statistics
 import sys
 
 runs = {}
 with open(sys.argv[1], encoding="utf-8") as lines:
     for line in lines:
-        run = json.loads(line)
-        runs.setdefault((run["w"], run["clients"]), []).append(run)
+        point, text = line.split("\t")
+        run = json.loads(text)
+        workload = re.sub(r" --(clients|watchers) \d+", "", point)
+        runs.setdefault((workload, run["clients"]), []).append(run)
 
 
 def cell(group, member, scale=1.0, digits=0):

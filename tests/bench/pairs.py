@@ -12,6 +12,9 @@ first build in the same round, because the speed of a virtual machine changes wi
 Prints the median of these ratios, and the range in which the true median lies with a confidence of
 90 %.  A range that includes 1 shows no difference.  Use release builds.
 
+With --lockbench, one program drives all cells.  That compares only the servers, and also works for
+a build whose own lockbench lacks the workload.
+
 With --judge, the exit status is 1 if a figure's whole range is worse than the tolerance allows.
 
 A replica does postponed work, such as a checkpoint, between two runs.  If the builds differ in
@@ -31,6 +34,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
+from unittest import mock
 
 FIGURES = {
     "ops_per_s": "operations a second",
@@ -42,6 +46,8 @@ FIGURES = {
 WINDOW = ["--warmup", "0.1", "--seconds", "0.3"]
 FIRST_RUN = ["--seconds", "3"]  # Not counted: files and memory still grow.
 PAIRS_MIN = 5  # With fewer, not even the extremes give the confidence.
+# Undoes what the harness sets for tests.
+DAEMON_DEFAULTS = dict.fromkeys(("io_threads", "io_busy_percent", "limits", "operators", "http"))
 
 
 def confidence_range(ratios: list[float]) -> tuple[float, float]:
@@ -72,9 +78,9 @@ def replica(lockd: pathlib.Path, config: pathlib.Path) -> Iterator[int]:
 
 
 def start_cell(stack: contextlib.ExitStack, build: pathlib.Path, number: int,
-               parent: str | None, settings: dict[str, object]) -> list[str]:
-    """Returns the command that runs the build's lockbench with the new cell."""
-    folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(dir=parent))).resolve()
+               settings: dict[str, object]) -> list[str]:
+    """Returns the options with which lockbench uses the new cell."""
+    folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())).resolve()
     host = f"127.{200 + number}.{os.getpid() >> 8 & 255}.{os.getpid() & 255}"
     ids, pids = (1, 2, 3), []
     for own in ids:
@@ -84,8 +90,31 @@ def start_cell(stack: contextlib.ExitStack, build: pathlib.Path, number: int,
             "listen": f"{host}:{7400 + own}", "peers": {i: f"{host}:{7500 + i}" for i in ids},
             **settings}))
         pids.append(stack.enter_context(replica(build / "lockd" / "lockd", config)))
-    return [str(build / "tools" / "lockbench"), "--json", "--pids", ",".join(map(str, pids)),
+    return ["--pids", ",".join(map(str, pids)),
             "--endpoints", ",".join(f"{host}:{7400 + i}" for i in ids)]
+
+
+def start_protected_cell(stack: contextlib.ExitStack, build: pathlib.Path, lockctl: pathlib.Path,
+                         settings: dict[str, object]) -> list[str]:
+    """Like start_cell(), for a cell like those of the process tests."""
+    lockd = (build / "lockd" / "lockd").resolve()
+    sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "process"))
+    # The harness takes its programs from the arguments when it is imported.
+    with mock.patch("sys.argv", ["", str(lockd), str(lockctl)]):
+        from harness.cell import Cell
+
+    cell = stack.enter_context(Cell(**{**DAEMON_DEFAULTS, **settings}))
+    cell.start(lockd)
+    return ["--pids", ",".join(str(one.process.pid) for one in cell.replicas),
+            "--endpoints", cell.endpoints, *cell.identity_options()]
+
+
+def lockbench_of(options: argparse.Namespace, build: pathlib.Path) -> pathlib.Path:
+    return pathlib.Path(options.lockbench or build / "tools" / "lockbench").resolve()
+
+
+def lockctl_of(options: argparse.Namespace) -> pathlib.Path:
+    return lockbench_of(options, options.builds[-1]).with_name("lockctl")
 
 
 def run(command: list[str]) -> dict[str, float]:
@@ -100,8 +129,14 @@ def measure(options: argparse.Namespace, arguments: list[str]) -> list[list[dict
     """Returns the runs of each build."""
     runs: list[list[dict[str, float]]] = [[] for _ in options.builds]
     with contextlib.ExitStack() as stack:
-        commands = [start_cell(stack, build, number, options.dir, options.settings) + WINDOW +
-                    arguments for number, build in enumerate(options.builds)]
+        commands = []
+        for number, build in enumerate(options.builds):
+            if options.protected:
+                cell = start_protected_cell(stack, build, lockctl_of(options), options.settings)
+            else:
+                cell = start_cell(stack, build, number, options.settings)
+            commands.append([str(lockbench_of(options, build)), "--json", *cell, *WINDOW,
+                             *arguments])
         for command in commands:
             run(command + FIRST_RUN)
         for number in range(options.pairs):
@@ -129,36 +164,64 @@ def print_figure(figure: str, builds: list[pathlib.Path],
         print(f"{line}{build}")
 
 
-def main() -> None:
+def judgement(text: str) -> tuple[str, float | None]:
+    """Parses FIGURE[:PERCENT]."""
+    figure, colon, percent = text.partition(":")
+    if figure not in FIGURES:
+        raise argparse.ArgumentTypeError(f"{figure} isn't one of {', '.join(FIGURES)}")
+    return figure, float(percent) if colon else None
+
+
+def parse_arguments() -> tuple[argparse.Namespace, list[str]]:
+    """Returns this program's options, and the arguments for lockbench."""
     parser = argparse.ArgumentParser(usage=argparse.SUPPRESS, description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--pairs", type=int, default=40, help="rounds (default 40)")
     parser.add_argument("--dir", help="for the cells' files, on a real disk (default $TMPDIR)")
     parser.add_argument("--settings", type=json.loads, default={}, metavar="JSON",
                         help="an object with further settings for all replicas")
-    parser.add_argument("--judge", action="append", default=[], choices=FIGURES, metavar="FIGURE",
+    parser.add_argument("--lockbench", metavar="PROGRAM",
+                        help="drive all cells with this lockbench (default: each build's own)")
+    parser.add_argument("--protected", action="store_true",
+                        help="use mutual TLS, access lists, an audit log and a client that isn't "
+                        "an administrator; needs a lockctl beside the last build's lockbench, or "
+                        "beside --lockbench")
+    parser.add_argument("--judge", action="append", default=[], type=judgement,
+                        metavar="FIGURE[:PERCENT]",
                         help="fail if another build is worse than the first in this figure; may "
                         "be repeated: " + ", ".join(FIGURES))
     parser.add_argument("--tolerance", type=float, default=3, metavar="PERCENT",
-                        help="for --judge (default 3)")
+                        help="for a --judge without its own (default 3)")
     parser.add_argument("builds", type=pathlib.Path, nargs="+", metavar="BUILD")
     split = sys.argv.index("--") if "--" in sys.argv else len(sys.argv)
     options, arguments = parser.parse_args(sys.argv[1:split]), sys.argv[split + 1:]
     if len(options.builds) < 2 or not arguments or options.pairs < PAIRS_MIN:
         parser.error(f"needs two builds, at least {PAIRS_MIN} pairs, and a workload after --")
     for build in options.builds:
-        if not (build / "lockd" / "lockd").exists() or not (build / "tools" / "lockbench").exists():
-            parser.error(f"{build} has no lockd/lockd or no tools/lockbench; build them first")
+        for program in (build / "lockd" / "lockd", lockbench_of(options, build),
+                        *([lockctl_of(options)] if options.protected else [])):
+            if not program.exists():
+                parser.error(f"{program} is missing; build it first")
+    return options, arguments
+
+
+def main() -> None:
+    options, arguments = parse_arguments()
+    tolerances = {figure: options.tolerance if percent is None else percent
+                  for figure, percent in options.judge}
+    if options.dir:
+        tempfile.tempdir = os.path.abspath(options.dir)
     runs = measure(options, arguments)
     for figure in FIGURES:
         if all(figure in one for own in runs for one in own):
             print_figure(figure, options.builds, runs)
-        elif figure in options.judge:
+        elif figure in tolerances:
             sys.exit(f"pairs.py: lockbench didn't report {figure} in every run")
-    worse = [f"pairs.py: {build} is more than {options.tolerance:g} % worse than "
+    worse = [f"pairs.py: {build} is more than {percent:g} % worse than "
              f"{options.builds[0]}: {FIGURES[figure]}"
-             for figure in options.judge for build, own in zip(options.builds[1:], runs[1:])
-             if is_worse(figure, ratios_of(figure, own, runs[0]), options.tolerance)]
+             for figure, percent in tolerances.items()
+             for build, own in zip(options.builds[1:], runs[1:])
+             if is_worse(figure, ratios_of(figure, own, runs[0]), percent)]
     if worse:
         sys.stdout.flush()
         sys.exit("\n".join(worse))
