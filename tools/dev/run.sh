@@ -9,6 +9,7 @@
 # else should run on the machine meanwhile.
 #
 #     NAME        minutes  measures
+#     catch-up          1  how long a new replica fetches the state, and what that costs a writer
 #     console           8  the web console of a large cell, and what a visitor costs the clients
 #     fairness          9  how much a noisy principal slows down the clients of others
 #     fanout            3  what many watches times many changes cost a master
@@ -34,7 +35,7 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 name=${1:---help}
 
 usage() {
-    sed -n '4,30s/^# \{0,1\}//p' "${BASH_SOURCE[0]}"
+    sed -n '4,31s/^# \{0,1\}//p' "${BASH_SOURCE[0]}"
 }
 
 case $name:${2:-} in
