@@ -7,6 +7,7 @@ import pathlib
 import re
 import runpy
 import sys
+import tempfile
 
 from harness.cell import LOCKD, run
 from harness.tap import case, main
@@ -29,6 +30,24 @@ def _() -> None:
     ratios = re.findall(r"([\d.]+) \(([\d.]+) to ([\d.]+)\)", text)
     assert len(ratios) >= 3, text
     assert all(float(low) - 0.01 <= float(at) <= float(high) + 0.01 for at, low, high in ratios)
+
+
+@case("pairs.py drives protected cells with a given lockbench, and judges each figure by its own "
+      "tolerance", seconds=120)
+def _() -> None:
+    with tempfile.TemporaryDirectory() as folder:
+        server, lockbench = pathlib.Path(folder), pathlib.Path(folder, "lockbench")
+        (server / "lockd").symlink_to(BUILD / "lockd")
+        (server / "lockctl").symlink_to(BUILD / "tools/lockctl")
+        # Requires a certificate, and shortens the first runs.
+        lockbench.write_text('#!/bin/sh\necho "$*" | grep -q -e --cert= &&\n'
+                             f'exec "{BUILD}/tools/lockbench" "$@" --seconds 0.2 --warmup 0\n')
+        lockbench.chmod(0o755)
+        done = run(sys.executable, BENCH / "pairs.py", "--pairs", 5, "--protected", "--lockbench",
+                   lockbench, "--tolerance", 1e9, "--judge", "p50_us", "--judge", "p99_us:-100",
+                   server, server, "--", "get", "--level", "stale", timeout=100)
+    assert done.returncode == 1, done
+    assert re.findall(rb"worse than .*: (.*)", done.stderr) == [b"99th percentile, us"], done
 
 
 @case("pairs.py fails a figure only if its whole range is beyond the tolerance", seconds=10)
@@ -71,6 +90,12 @@ def _() -> None:
     done = run(*RUN, "turns", "--only", "^locks, close", "--size", 1000, "--no-tenth",
                "--replicas", 1, "--master-lease-ms", 60000, timeout=100)
     assert re.search(rb"^\| locks, close +\| +1,000 \| +[1-9]", done.stdout, re.MULTILINE), done
+
+
+@case("the benchmark of catching up adds one replica after another", seconds=120)
+def _() -> None:
+    done = run(*RUN, "catch-up", "--megabytes", 1, "--pairs", 2, "--seconds", 0.1, timeout=100)
+    assert re.search(rb"^\| p99 +(\| +[\d.]+ ){3}\|$", done.stdout, re.MULTILINE), done
 
 
 @case("run.sh lists and starts each benchmark, and refuses other names", seconds=60)
