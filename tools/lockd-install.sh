@@ -68,11 +68,11 @@ is_active() {
 }
 
 # Prints the status of each replica on a line, as seen with the certificates in folder $1.  Starts
-# with the endpoints $2, and omits the endpoint $3.
+# with the endpoints $2, and omits the endpoint $3.  The file $4, if given, replaces ca.pem.
 ask() {
     others=$(echo "$2" | tr , '\n' | sort -u | grep -vxF "$3") || return 0
     lockctl --endpoints "$(echo "$others" | paste -sd ,)" --timeout 5s -o json \
-        --ca "$1/ca.pem" --cert "$1/replica.pem" --key "$1/replica.key" status 2>/dev/null |
+        --ca "${4:-$1/ca.pem}" --cert "$1/replica.pem" --key "$1/replica.key" status 2>/dev/null |
         sed 's/{"endpoint":/\n/g' | awk -F '"' -v own="$3" -v cell="$cell" '
             $4 == "status" && !index($0, "\"cell\":\"" cell "\"") {
                 $0 = "\"" $2 "\",\"error\":\"its certificate belongs to a different cell\""
@@ -194,6 +194,12 @@ refuse_second_store() {
         "one: $(replacement_command)"
 }
 
+dropped_cas() {
+    sed -n 's|^dropped_ca=\([A-Za-z0-9+/=]*\).*|\1|p' "$manifest" | while read -r ca; do
+        printf '%s\n' '' '-----BEGIN CERTIFICATE-----' "$ca" '-----END CERTIFICATE-----'
+    done | fold -w 64
+}
+
 # Also asks the hosts that lockctl setup has dropped, because a restore begins with dropping them.
 check_old_cell_is_down() {
     asked=$(sed -n 's/^dropped=\([][a-z0-9_.:-]*\).*/\1/p' "$manifest"; echo "$endpoints")
@@ -202,11 +208,36 @@ check_old_cell_is_down() {
         die "the cell $cell is still serving; a restored one would grant the same locks. If" \
             "lockctl setup has dropped its hosts, deliver no folder to them, and follow the" \
             "steps that it printed to undo the change"
-    # Such a replica has a certificate of this CA, but may not trust the CA's successor yet.
-    refusal=$(echo "$answers" | grep -F "refuses this side's certificate" | first_error)
-    [ -z "$refusal" ] || [ -n "$force" ] ||
+    [ -z "$force" ] || return 0
+    check_no_host_refuses "$answers"
+    unverified=$(echo "$answers" | refusals | cut -d '"' -f 2)
+    [ -z "$unverified" ] || check_unverified_hosts "$unverified"
+}
+
+# Such a replica has a certificate of this cell's CA, but may not trust the CA's successor yet.
+check_no_host_refuses() {
+    refusal=$(echo "$1" | grep -F "refuses this side's certificate" | first_error)
+    [ -z "$refusal" ] ||
         die "can't ask whether the cell $cell is still serving: $refusal. Stop all of its" \
             "replicas. If that one belongs to a different cell, use --force"
+}
+
+# The hosts $1 may have missed a change of the CA.  A dropped CA's key may have leaked, so these
+# answers can only refuse a restore, and --force overrides them.
+check_unverified_hosts() {
+    { cat "$stage/ca.pem" && dropped_cas; } >"$stage/all-cas"
+    answers=$(ask "$stage" "$1" "$endpoint" "$stage/all-cas")
+    master=$(echo "$answers" | grep -m 1 '"serving":true' | cut -d '"' -f 2)
+    [ -z "$master" ] ||
+        die "the cell $cell is still serving at $master, with a CA that was dropped; a restored" \
+            "one would grant the same locks. Deliver no folder to its hosts. To restore it" \
+            "anyway, first stop all of its replicas. If that is a different cell, use --force"
+    check_no_host_refuses "$answers"
+    # A different cell may have taken the address, so this is no reason to refuse.
+    refusal=$(echo "$answers" | refusals | grep -vF 'belongs to a different cell' | first_error)
+    [ -z "$refusal" ] ||
+        echo "lockd-install: warning: can't identify $refusal. If that is a replica of the old" \
+            "cell $cell, stop one of the two cells now, or both will grant the same locks" >&2
 }
 
 # The machine may have been installed again, so only the cell knows.  A cell forms with the

@@ -627,6 +627,64 @@ def _():
         new.install("--restore a.backup")
 
 
+def begin_ca_change(site):
+    ok(site.shell("lockctl cert --dir a/tls new-ca"))
+    return ok(setup(site, "--update"))
+
+
+def finish_ca_change(site):
+    """Delivers nothing."""
+    ok(setup(site, "--renew"))
+    ok(site.shell("lockctl cert --dir a/tls drop-old-ca"))
+
+
+@case("a restore is refused while the cell serves with a dropped CA, which stays untrusted")
+def _():
+    with running(1) as site:
+        old, new = site.machines[0], site.machine()
+        ok(site.admin("lockctl backup a.backup; cp -r a/tls before"))
+        follow(site, begin_ca_change(site), skip=[])
+        finish_ca_change(site)
+        wait_for("trust in the new CA",
+                 lambda: site.admin("lockctl --ca before/ca.pem whoami").returncode == 0)
+        ok(setup(site, f"--remove {old.host} --add {new.host}"))
+        fails(OTHER, new.try_install(options="--restore a.backup"), "is still serving", old.host)
+        new.install("--restore a.backup --force")  # The dropped CA's key can't block a restore.
+        ok(whoami(site, "alice"))
+        wait_refused(site, "alice", "before")
+        dropped = (site.folder / "before/ca.pem").read_bytes()
+        assert not any(dropped in data for data in site.files(new.root / "etc").values())
+
+
+@case("a restore is refused while a replica runs that trusts only the first of two dropped CAs")
+def _():
+    with running(1) as site:
+        old, new = site.machines[0], site.machine()
+        ok(site.admin("lockctl backup a.backup"))
+        for _ in range(2):
+            begin_ca_change(site)
+            finish_ca_change(site)
+        ok(setup(site, f"--remove {old.host} --add {new.host}"))
+        fails(OTHER, new.try_install(options="--restore a.backup"), "can't ask whether", old.host)
+        old.stop()
+        new.install("--restore a.backup")
+
+
+@case("a restore only warns of a cell at an old address that has no current or dropped CA")
+def _():
+    with running(1) as site:
+        old, new = site.machines[0], site.machine()
+        lose_cell(site)
+        begin_ca_change(site)
+        finish_ca_change(site)
+        ok(site.shell(f"lockctl setup b {old.host}"))
+        ok(old.try_install(f"b/{old.name}"))
+        old.start()
+        ok(setup(site, f"--remove {old.host} --add {new.host}"))
+        done = new.try_install(options="--restore a.backup")
+        assert done.returncode == 0 and f"can't identify {old.host}" in done.stderr.decode(), done
+
+
 @case("an old copy of the folder can repeat the commands of a restore")
 def _():
     with running(1) as site:

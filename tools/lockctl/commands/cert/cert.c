@@ -3,6 +3,7 @@
  * cert.c -- lockctl cert: a small CA in a folder.
  *
  *     ca.pem ca.key crl.pem        the CA, its key, and its revocation list: folder.h
+ *     ca.dropped                   earlier CAs, which are no longer trusted
  *     replica-ID.pem .key          for replicas: issue.h
  *     client-NAME.pem .key         for clients
  *     client-NAME.superseded       the certificates that renewals have replaced; replicas too

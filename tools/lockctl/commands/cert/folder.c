@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #define NO_CA "; create the CA first: lockctl cert ca"
+#define DROPPED ".dropped" /* Not .pem, so that no script takes the file for a trusted one. */
 
 static const struct {
     const char *name, *suffix; /* The name of the CA's file of this kind. */
@@ -206,11 +207,11 @@ bool cert_folder_read(const struct cert_folder *folder, const char *name, X509 *
     return good;
 }
 
-bool cert_folder_read_superseded(const struct cert_folder *folder, const char *name,
-                                 OPENSSL_STACK **ret_items)
+static bool read_unexpired(const struct cert_folder *folder, const char *name, const char *suffix,
+                           OPENSSL_STACK **ret_items)
 {
     char path[PATH_MAX];
-    if (!cert_folder_path(folder, name, CERT_SUPERSEDED, path)) {
+    if (!cert_folder_path(folder, name, suffix, path)) {
         return false;
     }
     if (access(path, F_OK) != 0) {
@@ -225,19 +226,31 @@ bool cert_folder_read_superseded(const struct cert_folder *folder, const char *n
     return good;
 }
 
-static bool keep_superseded(const struct cert_folder *f, const char *name)
+bool cert_folder_read_superseded(const struct cert_folder *folder, const char *name,
+                                 OPENSSL_STACK **ret_items)
+{
+    return read_unexpired(folder, name, CERT_SUPERSEDED, ret_items);
+}
+
+/* Adds a certificate to a file of earlier ones, and removes those that have expired. */
+static bool archive(const struct cert_folder *f, const char *name, const char *suffix,
+                    const X509 *x509)
 {
     char path[PATH_MAX];
-    X509 *replaced = NULL;
     OPENSSL_STACK *earlier = NULL;
-    const bool good =
-        cert_folder_read(f, name, &replaced) &&
-        (replaced == NULL ||
-         (cert_folder_path(f, name, CERT_SUPERSEDED, path) &&
-          cert_folder_read_superseded(f, name, &earlier) &&
-          write_path(f, path, CERT_CERTIFICATE, replaced, earlier)));
-    X509_free(replaced);
+    const bool good = cert_folder_path(f, name, suffix, path) &&
+                      read_unexpired(f, name, suffix, &earlier) &&
+                      write_path(f, path, CERT_CERTIFICATE, x509, earlier);
     free_items(CERT_CERTIFICATE, earlier);
+    return good;
+}
+
+static bool keep_superseded(const struct cert_folder *f, const char *name)
+{
+    X509 *replaced = NULL;
+    const bool good = cert_folder_read(f, name, &replaced) &&
+                      (replaced == NULL || archive(f, name, CERT_SUPERSEDED, replaced));
+    X509_free(replaced);
     return good;
 }
 
@@ -379,12 +392,37 @@ bool cert_folder_add_ca(struct cert_folder *folder, struct certificate ca, X509_
 /* The list is removed first: a replica doesn't start with the list of a CA that it lacks. */
 bool cert_folder_drop_ca(struct cert_folder *folder, struct certificate ca)
 {
+    if (!archive(folder, "ca", DROPPED, ca.x509)) {
+        return false;
+    }
     for (int at = find_list(folder, ca); at >= 0; at = find_list(folder, ca)) {
         X509_CRL_free(OPENSSL_sk_delete(folder->items[CERT_LIST], at));
     }
     X509_free(OPENSSL_sk_delete_ptr(folder->items[CERT_CERTIFICATE], ca.x509));
     EVP_PKEY_free(OPENSSL_sk_delete_ptr(folder->items[CERT_KEY], ca.key));
     return save(folder, CERT_LIST) && save(folder, CERT_CERTIFICATE) && save(folder, CERT_KEY);
+}
+
+bool cert_folder_put_dropped_cas(const struct cert_folder *folder, const char *prefix, FILE *file)
+{
+    OPENSSL_STACK *cas = NULL;
+    bool good = read_unexpired(folder, "ca", DROPPED, &cas);
+    for (X509 *ca; (ca = OPENSSL_sk_pop(cas)) != NULL; X509_free(ca)) {
+        unsigned char *der = NULL;
+        const int size = i2d_X509(ca, &der);
+        unsigned char *text = size > 0 ? malloc(EVP_ENCODE_LENGTH((size_t)size)) : NULL;
+        if (text != NULL) {
+            EVP_EncodeBlock(text, der, size);
+            fprintf(file, "%s%s\n", prefix, (const char *)text);
+        } else {
+            print_error(folder->ctl, folder->dir, "out of memory");
+            good = false;
+        }
+        free(text);
+        OPENSSL_free(der);
+    }
+    OPENSSL_sk_free(cas);
+    return good;
 }
 
 /* ------------------------------------------------------------------- revocation */

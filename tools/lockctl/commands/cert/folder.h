@@ -17,6 +17,7 @@
 
 #include <dirent.h>
 #include <limits.h>
+#include <stdio.h>
 
 #define CERT_SUPERSEDED ".superseded"
 
@@ -73,6 +74,10 @@ struct certificate cert_folder_old_ca(const struct cert_folder *folder);
  * `ca` and `list`, even on failure. */
 bool cert_folder_add_ca(struct cert_folder *folder, struct certificate ca, X509_CRL *list);
 bool cert_folder_drop_ca(struct cert_folder *folder, struct certificate ca);
+/* Writes the unexpired CAs that cert_folder_drop_ca() has kept in ca.dropped.  They only identify
+ * replicas that have missed a change of the CA.  Each is a line of `prefix` and base64, which no
+ * TLS library would trust by mistake. */
+bool cert_folder_put_dropped_cas(const struct cert_folder *folder, const char *prefix, FILE *file);
 
 /* Whether the key of the certificate's CA is here. */
 bool cert_folder_has_issued(const struct cert_folder *folder, X509 *x509);

@@ -52,6 +52,14 @@ static bool text_begin(const struct folders *f, const char *folder, const char *
     return t->file != NULL;
 }
 
+/* Deletes the file unless it is published. */
+static void text_close(struct text_file *t)
+{
+    fclose(t->file);
+    t->new_file.fd = -1;
+    new_file_end(&t->new_file);
+}
+
 static bool text_end(const struct folders *f, struct text_file *t)
 {
     const bool good =
@@ -59,9 +67,7 @@ static bool text_end(const struct folders *f, struct text_file *t)
     if (!good) {
         print_error(f->plan.ctl, t->path, "%s", strerror(errno));
     }
-    fclose(t->file);
-    t->new_file.fd = -1;
-    new_file_end(&t->new_file);
+    text_close(t);
     return good;
 }
 
@@ -312,6 +318,10 @@ static bool write_manifest(const struct folders *f, const char *folder,
     if (r->own != NULL) {
         fputs("existing=yes\n", t.file);
         put_issued(t.file, r);
+    }
+    if (!cert_folder_put_dropped_cas(&f->tls, "dropped_ca=", t.file)) {
+        text_close(&t);
+        return false;
     }
     return text_end(f, &t);
 }
