@@ -2,6 +2,7 @@
  *
  * query.c -- queries about nodes, and about the state as a whole.
  */
+#include "lease/node_key.h"
 #include "lease/state/quota.h"
 #include "lease/state/timer.h"
 #include "paxos/base/hash.h"
@@ -37,6 +38,19 @@ enum lease_rc lease_get(const struct lease_state *l, struct bytes path,
     if (rc == LEASE_OK) {
         node_stat(node, ret_stat);
         *ret_content = node_content(node);
+    }
+    return rc;
+}
+
+enum lease_rc lease_node_key(const struct lease_state *l, struct bytes path,
+                             uint8_t ret_key[LEASE_NODE_KEY_SIZE])
+{
+    static_assert((int)LEASE_NODE_KEY_SIZE == (int)RECORD_KEY_SIZE, "a node is a record");
+    struct node *node = NULL;
+    const enum lease_rc rc = node_find(l, path, &node);
+    if (rc == LEASE_OK) {
+        struct writer w = writer_over(ret_key, LEASE_NODE_KEY_SIZE);
+        record_key_encode(node->record.key, &w);
     }
     return rc;
 }

@@ -232,7 +232,7 @@ TABLE = (
     # A backup consists of the store's rows, and is loaded once to verify it.
     ("tools/lockctl/commands/backup/file*",
      ["tools/lockctl/commands/backup/*", "tools/lockctl/os/new_file.h", "lease/lease.h",
-      "lease/api/group_map.h", "lease/group/backup.h", "lease/znode/znode.h",
+      "lease/api/group_map.h", "lease/group/backup.h", "lease/node_key.h", "lease/znode/znode.h",
       "paxos/base/*", "paxos/types.h", "lockd/store/backup.h", "lockd/store/store.h"],
      Except({"ev.h", "jansson.h", "xxhash.h", "pthread.h"} | SOCKETS)),
     ("tools/lockctl/commands/backup/group.c", ["tools/lockctl/*", "lockd/mover/cut.h"],

@@ -2,6 +2,7 @@
 """Regular backups: at followers, through pipes, with retention, verified, and noted by the cell."""
 
 import bz2
+import contextlib
 import fcntl
 import gzip
 import json
@@ -67,6 +68,48 @@ def _():
         assert content(path, "newest") == b"word"
         assert metric(master, "lockd_connections_accepted_total") == accepted
         assert f"from replica {follower.number} at unix:" in done.stderr.decode(), done.stderr
+
+
+@case("nodes: has each file's bytes as a blob, in the tree's order, also in a dumped copy")
+def _():
+    tree = {"d": None, "d/binary": bytes(range(256)) * 300, "d/e": None, "d/empty": b"",
+            "d/nul": b"\0", "d-number": b"17", "d-text": "größer".encode()}
+    with Cell(1) as cell:
+        replica, path = cell.start(), cell.folder / "backup"
+        ok(cell.lockctl("mkdir", "-p", "d/e"))
+        for name, data in reversed(tree.items()):
+            if data is not None:
+                ok(cell.lockctl("put", name, stdin=data))
+        ok(replica.lockctl("backup", path))
+        with contextlib.closing(sqlite3.connect(path)) as db, sqlite3.connect(":memory:") as copy:
+            copy.executescript("\n".join(db.iterdump()))
+            for file in (db, copy):
+                file.execute("PRAGMA trusted_schema=OFF")
+                rows = file.execute("SELECT * FROM nodes WHERE path LIKE 'd%'")
+                assert [column[0] for column in rows.description] == [
+                    "path", "kind", "size", "revision", "content"]
+                assert [(*row[:3], row[4]) for row in rows] == [
+                    (name, "directory" if data is None else "file", len(data or b""), data)
+                    for name, data in tree.items()]
+
+
+@case("nodes: files of 1 kB take at most three times their size, and queries take linear time")
+def _():
+    count, size = 500, 1000
+    with Cell(1) as cell:
+        replica, path = cell.start(), cell.folder / "backup"
+        with cell.client() as client:
+            for number in range(count):
+                client.read("node.put", name=f"/ls/local/f{number}", content=f"{number:{size}}")
+        ok(replica.lockctl("backup", path))
+        assert path.stat().st_size <= 3 * count * size, path.stat()
+        for tables in ("nodes a", "nodes b JOIN nodes a USING (path)"):
+            with contextlib.closing(sqlite3.connect(path)) as db:
+                db.set_progress_handler(lambda: True, 100 * count)  # Aborts after this many steps.
+                assert db.execute(f"SELECT sum(length(a.content)) FROM {tables} "
+                                  "WHERE path LIKE 'f%'").fetchone() == (count * size,)
+        path.write_bytes(path.read_bytes().replace(b"value, -size", b"value, +size"))
+        fails(BAD, verify(path), "still accepts")
 
 
 @case("-: standard output has just the file, and a failed write is an error")

@@ -6,6 +6,7 @@
 
 #include "lease/group/backup.h"
 #include "lease/lease.h"
+#include "lease/node_key.h"
 #include "lockd/store/backup.h"
 #include "paxos/base/hash.h"
 #include "paxos/types.h"
@@ -30,13 +31,20 @@ enum {
     ROW_BYTES = 32, /* Of a row besides its key and value. */
 };
 
+/* `state` has rowids, because otherwise each row above 1,000 bytes takes an overflow page.  `paths`
+ * refers to keys, because VACUUM may change rowids.  The view has a subquery instead of a join, so
+ * that it keeps the order of `paths`, and reads `state` only for `content`. */
 #define SCHEMA                                                                                 \
     "PRAGMA page_size=4096; PRAGMA auto_vacuum=NONE;" /* For the seal. */                      \
     "PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF; PRAGMA locking_mode=EXCLUSIVE;"          \
     "PRAGMA application_id=0x6c6b6270; PRAGMA user_version=1; BEGIN;" /* "lkbp" */             \
     "CREATE TABLE backup (name TEXT PRIMARY KEY, value) WITHOUT ROWID;"                        \
-    "CREATE TABLE state (key BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;"            \
-    "CREATE TABLE nodes (path TEXT, kind TEXT, size INTEGER, revision INTEGER, content BLOB)"
+    "CREATE TABLE state (key BLOB PRIMARY KEY NOT NULL, value BLOB NOT NULL);"                 \
+    "CREATE TABLE paths (path TEXT, kind TEXT, size INTEGER, revision INTEGER, key BLOB);"     \
+    "CREATE VIEW nodes AS SELECT path, kind, size, revision, CAST(CASE"                        \
+    " WHEN kind = 'directory' THEN NULL WHEN size = 0 THEN x''"                                \
+    " ELSE (SELECT substr(value, -size) FROM state WHERE state.key = paths.key)"               \
+    " END AS BLOB) AS content FROM paths"
 
 struct backup_file {
     sqlite3 *db;
@@ -89,7 +97,7 @@ static bool open_tables(struct backup_file *f)
                               NULL) == SQLITE_OK &&
            sqlite3_prepare_v2(f->db, "INSERT INTO backup VALUES (?1, ?2)", -1, &f->put_fact,
                               NULL) == SQLITE_OK &&
-           sqlite3_prepare_v2(f->db, "INSERT INTO nodes VALUES (?1, ?2, ?3, ?4, ?5)", -1,
+           sqlite3_prepare_v2(f->db, "INSERT INTO paths VALUES (?1, ?2, ?3, ?4, ?5)", -1,
                               &f->put_node, NULL) == SQLITE_OK;
 }
 
@@ -391,20 +399,20 @@ static bool put_node(struct backup_file *f, const struct lease_state *l, struct 
                      const struct lease_stat *stat)
 {
     const bool file = stat->kind == LEASE_FILE;
-    struct lease_stat same;
-    struct bytes content = bytes_of(NULL, 0);
-    if (file && lease_get(l, path, &same, &content) != LEASE_OK) {
+    const bool has_content = file && stat->size > 0;
+    uint8_t key[LEASE_NODE_KEY_SIZE];
+    if (has_content && lease_node_key(l, path, key) != LEASE_OK) {
         return false;
     }
-    return has_room(f, path.size + content.size) &&
+    return has_room(f, path.size + sizeof key) &&
            sqlite3_bind_text(f->put_node, 1, (const char *)path.data, (int)path.size,
                              SQLITE_STATIC) == SQLITE_OK &&
            sqlite3_bind_text(f->put_node, 2, file ? "file" : "directory", -1, SQLITE_STATIC) ==
                SQLITE_OK &&
            sqlite3_bind_int64(f->put_node, 3, (sqlite3_int64)stat->size) == SQLITE_OK &&
            sqlite3_bind_int64(f->put_node, 4, (sqlite3_int64)stat->revision) == SQLITE_OK &&
-           (file ? put_blob(f->put_node, 5, content)
-                 : sqlite3_bind_null(f->put_node, 5) == SQLITE_OK) &&
+           (has_content ? put_blob(f->put_node, 5, bytes_of(key, sizeof key))
+                        : sqlite3_bind_null(f->put_node, 5) == SQLITE_OK) &&
            put(f->put_node);
 }
 
@@ -442,7 +450,7 @@ static bool put_nodes(struct backup_file *f, const struct lease_state *l,
 
 /* ----------------------------------------------------------------------- finish */
 
-/* Loads the state, and stores its nodes in the table for people. */
+/* Loads the state, and stores the paths of its nodes. */
 static bool verify(struct backup_file *f, const struct backup_facts *facts,
                    struct backup_result *ret_result, char ret_why[BACKUP_WHY_MAX])
 {

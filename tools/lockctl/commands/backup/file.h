@@ -4,7 +4,8 @@
  *
  *     backup  facts about the snapshot, by name
  *     state   the rows of the state, as every replica stores them
- *     nodes   files and directories, for people
+ *     paths   files and directories, with the keys of the rows that have their content
+ *     nodes   a view of both, for people
  *
  * The file has a temporary name until it is complete, verified and on disk.
  * docs/internals/storage.md describes the format.  A backup for standard output is completed in a
