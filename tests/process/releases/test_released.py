@@ -3,6 +3,7 @@
 with what that release answered about it.  The samples are from plain cells, and open in protected
 ones."""
 
+import base64
 import contextlib
 import json
 import pathlib
@@ -160,9 +161,19 @@ def has_orders(archive):
         return "orders holder" in json.load(packed.extractfile("answers.json"))["sessions"]
 
 
+def check_nodes(backup, answers):
+    """`nodes`, as a table or a view, has the cell's files.  The answers omit ephemeral ones."""
+    rows = wrapper_sample.query(backup, "SELECT path, content FROM nodes WHERE kind = 'file'")
+    assert {f"node.get {sample.ROOT}/{path}": content for path, content in rows}.items() >= {
+        call: base64.b64decode(got.get("content_base64", "")) or got.get("content", "").encode()
+        for call, got in answers.items()
+        if call.startswith("node.get ") and got.get("stat", {}).get("kind") == "file"}.items()
+
+
 def check_backup(archive):
     with Cell(count=1, **sample.SETTINGS, **AS_LOCAL) as cell:
         answers = unpack(archive, cell.folder)
+        check_nodes(cell.folder / "backup", answers["in_backup"])
         for path in (cell.folder / "1").iterdir():
             path.unlink()
         command(cell.replicas[0], "restore", cell.folder / "backup")
