@@ -89,10 +89,14 @@ def run(*command: object, seconds: int = 0) -> str:
     return done.stdout
 
 
-def compile_c(name: str, folder: pathlib.Path, *libraries: str) -> pathlib.Path:
-    """Compiles NAME.c into the folder, and returns the program."""
-    run("cc", "-O2", "-I", HERE.parents[1], "-o", folder / name, HERE / f"{name}.c", *libraries)
+def compile_c(name: str, folder: pathlib.Path, *inputs: object) -> pathlib.Path:
+    """Compiles NAME.c and further sources or libraries into the folder, and returns the program."""
+    run("cc", "-O2", "-I", HERE.parents[1], "-o", folder / name, HERE / f"{name}.c", *inputs)
     return folder / name
+
+
+def compile_zkbench(folder: pathlib.Path) -> None:
+    compile_c("zkbench", folder, *sorted(HERE.glob("zk_*.c")), "-lzookeeper_st")
 
 
 def lockbench(workload: Workload, seconds: int, warmup: int, *options: str) -> float:

@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterator, Sequence
 
 import servers
 from measuring import (GETS, HANDOFFS, LOCK_LATENCY, LOCKS, PUT_LATENCY, PUTS, STALE_GETS, Failure,
-                       Figure, Figures, Part, Plan, Workload, compile_c, lockbench, ratio, run)
+                       Figure, Figures, Part, Plan, Workload, compile_zkbench, lockbench, ratio,
+                       run)
 from sandbox import HERE
 
 SYSTEMS = ("lockd", "ZooKeeper", "etcd")
@@ -87,7 +88,7 @@ def retried(turn: Callable[[Plan], Iterator[Figure]], plan: Plan) -> list[Figure
 
 
 def measure(plan: Plan) -> Iterator[Figure]:
-    compile_c("zkbench", plan.folder, "-lzookeeper_st")
+    compile_zkbench(plan.folder)
     compile_etcdbench(plan.folder)
     for _ in range(plan.rounds):
         yield from measure_lockd(plan)

@@ -28,7 +28,7 @@ sys.dont_write_bytecode = True
 
 import sandbox
 import servers
-from measuring import compile_c
+from measuring import compile_zkbench
 
 ZNODES = 100000
 JIT_SECONDS = 4  # Of each workload, before anything is measured.
@@ -142,7 +142,7 @@ def main():
     options = parse_options()
     folder = sandbox.enter(servers.ZOOKEEPER_NEEDS)
     os.chdir(folder)
-    compile_c("zkbench", folder, "-lzookeeper_st")
+    compile_zkbench(folder)
     return 0 if report(measure(options, folder)) else 1
 
 
