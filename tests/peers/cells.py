@@ -75,13 +75,15 @@ class Servers:
 
 class Etcd(Servers):
     variable = "ETCD_ENDPOINTS"
+    scheme = "http"
     ports = (23791, 23792, 23793)
     packages = "etcd-server, etcd-client and python3-etcd3"
     files = ("etcd", "etcdctl", "/usr/lib/python3/dist-packages/etcd3")
 
     def command(self, number: int) -> List[str]:
-        client = f"http://127.0.0.1:{self.ports[number - 1]}"
-        peers = {n: f"http://127.0.0.1:{port + 10}" for n, port in enumerate(self.ports, 1)}
+        client = f"{self.scheme}://127.0.0.1:{self.ports[number - 1]}"
+        peers = {n: f"{self.scheme}://127.0.0.1:{port + 10}"
+                 for n, port in enumerate(self.ports, 1)}
         return ["etcd", "--name", f"n{number}", "--data-dir", str(self.folder / str(number)),
                 "--listen-client-urls", client, "--advertise-client-urls", client,
                 "--listen-peer-urls", peers[number], "--initial-advertise-peer-urls",

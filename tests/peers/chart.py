@@ -7,15 +7,15 @@ import statistics
 import sys
 from collections.abc import Iterator
 
-from measuring import GETS, HANDOFFS, LOCKS, PUTS, STALE_GETS, Figures, Workload
-from part_peers import SYSTEMS
+from measuring import GETS, HANDOFFS, LOCKS, MIXED, PUTS, STALE_GETS, Figures, Workload
 from sandbox import HERE
+from turns import SYSTEMS
 
 sys.path.insert(0, str(HERE.parent / "bench" / "growth"))
 
 from panels import COLOURS, STYLE, text
 
-WORKLOADS = (PUTS, GETS, STALE_GETS, LOCKS, HANDOFFS)
+WORKLOADS = (PUTS, GETS, STALE_GETS, LOCKS, HANDOFFS, MIXED)
 COLUMNS = 2
 PANEL_WIDTH, PANEL_HEIGHT = 360, 96
 BAR_LEFT, BAR_TOP, BAR_WIDTH_MAX, BAR_HEIGHT, BAR_PITCH = 72, 28, 220, 14, 19
@@ -36,10 +36,11 @@ def draw_panel(workload: Workload, rounds: dict[str, list[float]]) -> Iterator[s
 
 def draw(figures: Figures) -> str:
     """Returns an SVG."""
-    rows = -(-len(WORKLOADS) // COLUMNS)
+    workloads = [workload for workload in WORKLOADS if workload.name in figures]
+    rows = -(-len(workloads) // COLUMNS)
     lines = [f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {PANEL_WIDTH * COLUMNS} '
              f'{PANEL_HEIGHT * rows}"><style>{STYLE}</style>']
-    for number, workload in enumerate(WORKLOADS):
+    for number, workload in enumerate(workloads):
         row, column = divmod(number, COLUMNS)
         lines += [f'<g transform="translate({column * PANEL_WIDTH},{row * PANEL_HEIGHT})">',
                   *draw_panel(workload, figures[workload.name]), "</g>"]

@@ -3,9 +3,10 @@
 // Etcdbench is a load generator for etcd, with the command line of zkbench.c.  table.py builds
 // and runs it.
 //
-//	etcdbench [-l] [-w SECONDS] HOST,... put|get|stale-get|lock|handoff CLIENTS SECONDS
+//	etcdbench [-l] [-t CA,CERT,KEY] [-w SECONDS] HOST,... WORKLOAD CLIENTS SECONDS
 //
-// It prints operations per second, or with -l the median latency in microseconds.
+// The workloads are put, get, stale-get, lock, handoff and app.  It prints operations per second,
+// or with -l the median latency in microseconds.  -t names the PEM files for mutual TLS.
 //
 // Each client has one operation in progress, and its own connection to each host.  It sends its
 // requests to the hosts in turn, which is the default of etcd's library.
@@ -13,6 +14,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"flag"
 	"fmt"
 	"io"
@@ -25,18 +27,22 @@ import (
 
 	"go.etcd.io/etcd/clientv3"
 	"go.etcd.io/etcd/clientv3/concurrency"
+	"go.etcd.io/etcd/pkg/transport"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/grpclog"
 )
 
 const (
 	valueBytes     = 256
 	sessionSeconds = 12
+	dialTimeout    = 10 * time.Second
 	sharedKey      = "/bench/shared"
 )
 
 var (
-	ctx   = context.Background()
-	value = strings.Repeat("x", valueBytes)
+	ctx       = context.Background()
+	value     = strings.Repeat("x", valueBytes)
+	tlsConfig *tls.Config // Nil without TLS.
 )
 
 // An operation returns its latency.  For a lock, that is the latency of the acquire.
@@ -57,21 +63,25 @@ func put(client *clientv3.Client, key string) operation {
 	}
 }
 
-func get(client *clientv3.Client, options ...clientv3.OpOption) operation {
+func get(client *clientv3.Client, key string, options ...clientv3.OpOption) operation {
 	return func() time.Duration {
 		start := time.Now()
-		reply, err := client.Get(ctx, sharedKey, options...)
+		reply, err := client.Get(ctx, key, options...)
 		require(err, "get")
 		if len(reply.Kvs) != 1 {
-			log.Fatalf("get: %s doesn't exist", sharedKey)
+			log.Fatalf("get: %s doesn't exist", key)
 		}
 		return time.Since(start)
 	}
 }
 
-func lock(client *clientv3.Client, name string) operation {
+func openSession(client *clientv3.Client) *concurrency.Session {
 	session, err := concurrency.NewSession(client, concurrency.WithTTL(sessionSeconds))
 	require(err, "open a session")
+	return session
+}
+
+func lock(session *concurrency.Session, name string) operation {
 	mutex := concurrency.NewMutex(session, name)
 	return func() time.Duration {
 		start := time.Now()
@@ -82,8 +92,20 @@ func lock(client *clientv3.Client, name string) operation {
 	}
 }
 
+func enableTLS(list string) (err error) {
+	files := strings.Split(list, ",")
+	if len(files) != 3 {
+		return fmt.Errorf("name 3 files, with commas between them")
+	}
+	info := transport.TLSInfo{TrustedCAFile: files[0], CertFile: files[1], KeyFile: files[2]}
+	tlsConfig, err = info.ClientConfig()
+	return err
+}
+
+// connect waits for a first connection, so that handshakes don't pile up into the measurement.
 func connect(hosts ...string) *clientv3.Client {
-	client, err := clientv3.New(clientv3.Config{Endpoints: hosts})
+	client, err := clientv3.New(clientv3.Config{Endpoints: hosts, TLS: tlsConfig,
+		DialTimeout: dialTimeout, DialOptions: []grpc.DialOption{grpc.WithBlock()}})
 	require(err, "connect")
 	return client
 }
@@ -102,15 +124,15 @@ func prepare(workload string, client *clientv3.Client, index int) operation {
 	case "put":
 		return put(client, fmt.Sprintf("/bench/put%05d", index))
 	case "get":
-		return get(client)
+		return get(client, sharedKey)
 	case "stale-get":
-		return get(client, clientv3.WithSerializable())
+		return get(client, sharedKey, clientv3.WithSerializable())
 	case "lock":
-		return lock(client, fmt.Sprintf("/bench/lock%05d", index))
+		return lock(openSession(client), fmt.Sprintf("/bench/lock%05d", index))
 	case "handoff":
-		return lock(client, "/bench/handoff")
+		return lock(openSession(client), "/bench/handoff")
 	}
-	log.Fatalf("unknown workload %s; use put, get, stale-get, lock or handoff", workload)
+	log.Fatalf("unknown workload %s; use put, get, stale-get, lock, handoff or app", workload)
 	return nil
 }
 
@@ -156,19 +178,31 @@ func main() {
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 	printsLatency := flag.Bool("l", false, "print the median latency instead of the rate")
 	warmUp := flag.Uint("w", 1, "seconds of warm-up")
+	flag.Func("t", "the files `CA,CERT,KEY` for mutual TLS", enableTLS)
 	flag.Parse()
 	if flag.NArg() != 4 {
-		log.Fatal("usage: etcdbench [-l] [-w SECONDS] HOST,... WORKLOAD CLIENTS SECONDS")
+		log.Fatal("usage: etcdbench [OPTION]... HOST,... WORKLOAD CLIENTS SECONDS")
 	}
 	hosts := strings.Split(flag.Arg(0), ",")
 	operations := make([]operation, positive(flag.Arg(2)))
 	window := time.Duration(positive(flag.Arg(3))) * time.Second
 
 	createSharedKey(hosts)
+	var mixed *app
+	if flag.Arg(1) == "app" {
+		mixed = newApp(connect(hosts...), len(operations))
+	}
 	for i := range operations {
-		operations[i] = prepare(flag.Arg(1), connect(hosts...), i)
+		if mixed != nil {
+			operations[i] = mixed.prepare(connect(hosts...), i)
+		} else {
+			operations[i] = prepare(flag.Arg(1), connect(hosts...), i)
+		}
 	}
 	latencies := measure(operations, time.Duration(*warmUp)*time.Second, window)
+	if mixed != nil {
+		mixed.awaitEvents()
+	}
 	switch {
 	case len(latencies) == 0:
 		log.Fatal("no operation has completed")

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import os
 import pathlib
 import shlex
 import statistics
@@ -49,7 +50,7 @@ class Part:
 @dataclasses.dataclass(frozen=True)
 class Workload:
     title: str
-    operation: str  # put, get, stale-get, lock or handoff.
+    operation: str  # put, get, stale-get, lock, handoff or app.
     clients: int
 
     @property
@@ -74,6 +75,7 @@ GETS = Workload("Linearizable gets per second", "get", 256)
 STALE_GETS = Workload("Stale gets per second", "stale-get", 256)
 LOCKS = Workload("Acquire-release cycles per second", "lock", 256)
 HANDOFFS = Workload("Handoffs of one lock per second", "handoff", 32)
+MIXED = Workload("Mixed operations per second", "app", 256)
 
 
 def run(*command: object, seconds: int = 0) -> str:
@@ -96,7 +98,15 @@ def compile_c(name: str, folder: pathlib.Path, *inputs: object) -> pathlib.Path:
 
 
 def compile_zkbench(folder: pathlib.Path) -> None:
-    compile_c("zkbench", folder, *sorted(HERE.glob("zk_*.c")), "-lzookeeper_st")
+    compile_c("zkbench", folder, *sorted(HERE.glob("zk_*.c")), "-lzookeeper_st", "-lssl",
+              "-lcrypto")
+
+
+def compile_etcdbench(folder: pathlib.Path) -> None:
+    """Uses Debian's sources of etcd, and downloads nothing."""
+    cache = os.environ.get("GOCACHE", folder / "go-cache")
+    run("env", "GO111MODULE=off", "GOPATH=/usr/share/gocode", f"GOCACHE={cache}",
+        "go", "build", "-o", folder / "etcdbench", *sorted(HERE.glob("*.go")))
 
 
 def lockbench(workload: Workload, seconds: int, warmup: int, *options: str) -> float:

@@ -3,32 +3,17 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterator, Sequence
-from unittest import mock
 
+import tls_servers
 from measuring import GETS, LOCKS, PUTS, Figure, Figures, Part, Plan, Workload, lockbench, ratio
-from sandbox import BUILD, HERE
-
-sys.path.insert(0, str(HERE.parent / "process"))
 
 WORKLOADS = (PUTS, GETS, LOCKS)
-# The harness sets these for tests.  None leaves the daemon's defaults, as `lockctl setup` does.
-DEFAULTS = {"io_threads": None, "io_busy_percent": None, "limits": None}
 
 
 def measure_cell(plan: Plan, workload: Workload, plain: bool) -> float:
-    # The harness takes its programs from the arguments when it is imported.
-    with mock.patch("sys.argv", ["", f"{BUILD}/lockd/lockd", f"{BUILD}/tools/lockctl"]):
-        from harness.cell import Cell
-        from harness.protection import USER
-
-    with Cell(plain=plain, **DEFAULTS) as cell:
-        cell.start()
-        certificate = [f"--{variable.removeprefix('LOCKD_').lower()}={file}"
-                       for variable, file in cell.identity(USER).items()]
-        return lockbench(workload, plan.seconds, plan.warmup(2), "--endpoints", cell.endpoints,
-                         *certificate)
+    with tls_servers.lockd(plain=plain) as options:
+        return lockbench(workload, plan.seconds, plan.warmup(2), *options)
 
 
 def measure(plan: Plan) -> Iterator[Figure]:

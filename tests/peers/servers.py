@@ -16,13 +16,14 @@ from sandbox import BUILD, HERE
 JUDGES = HERE.parent / "zookeeper" / "judges"
 sys.path.insert(0, str(JUDGES))
 
-from ensemble import Ensemble
+from ensemble import Ensemble as Ensemble  # Exported, because only this module sets the path.
 
 # For sandbox.enter(): each system's servers and its load generator.
 C_NEEDS = {"cc": "gcc", "/usr/include/stdio.h": "libc6-dev"}
 ZOOKEEPER_NEEDS = {**C_NEEDS, "/usr/bin/java": "default-jre-headless",
                    "/usr/share/java/zookeeper.jar": "libzookeeper-java",
-                   "/usr/include/zookeeper": "libzookeeper-st-dev"}
+                   "/usr/include/zookeeper": "libzookeeper-st-dev",
+                   "/usr/include/openssl/ssl.h": "libssl-dev"}
 ETCD_NEEDS = {"etcd": "etcd-server", "etcdctl": "etcd-client", "go": "golang-go",
               "/usr/share/gocode/src/go.etcd.io/etcd/clientv3": "golang-etcd-server-dev"}
 REDIS_NEEDS = {"redis-server": "redis-server", "redis-benchmark": "redis-tools"}
@@ -35,8 +36,7 @@ def ensemble(system: str, folder: pathlib.Path, first_port: int = 2181) -> Ensem
 
 
 @contextlib.contextmanager
-def etcd(folder: pathlib.Path) -> Iterator[cells.Etcd]:
-    cell = cells.Etcd(folder)
+def running(cell: cells.Etcd) -> Iterator[cells.Etcd]:
     try:
         cell.start()
         yield cell

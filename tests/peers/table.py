@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Measures lockd beside other systems, and prints the tables in Markdown.
 
-    tests/peers/table.py                          # all parts, about half an hour
+    tests/peers/table.py                          # all parts, about an hour
     tests/peers/table.py --rounds 3 protected     # only this part
     tests/peers/table.py peers --save peers.tsv
     tests/peers/table.py --load peers.tsv --chart peers.svg
@@ -10,6 +10,7 @@
 The parts, which tests/peers/README.md describes:
 
     peers       lockd beside ZooKeeper and etcd
+    tls         the three systems with mutual TLS
     limits      lockd beside what the machine's sockets and disk allow
     protected   a cell with TLS, access lists and an audit log, beside a plain cell
 
@@ -34,10 +35,12 @@ import chart
 import part_limits
 import part_peers
 import part_protected
+import part_tls
 import sandbox
 from measuring import Figures, Plan
 
-PARTS = {"peers": part_peers.PART, "limits": part_limits.PART, "protected": part_protected.PART}
+PARTS = {"peers": part_peers.PART, "tls": part_tls.PART, "limits": part_limits.PART,
+         "protected": part_protected.PART}
 
 
 def parse_options() -> argparse.Namespace:
@@ -51,7 +54,7 @@ def parse_options() -> argparse.Namespace:
                         help="only test that it works: one round of one second, without warm-up")
     saved = parser.add_mutually_exclusive_group()
     saved.add_argument("--save", type=pathlib.Path, metavar="FILE",
-                       help="also write each round's figures to FILE, as they are measured")
+                       help="also write each round's figures to FILE, by the end of the round")
     saved.add_argument("--load", type=pathlib.Path, metavar="FILE",
                        help="use the figures of an earlier --save instead of measuring")
     parser.add_argument("--chart", type=pathlib.Path, metavar="FILE",

@@ -5,6 +5,7 @@
 #include "tests/peers/zk_sessions.h"
 
 #include "tests/peers/measure.h"
+#include "tests/peers/zk_tls.h"
 
 #include <err.h>
 #include <errno.h>
@@ -69,10 +70,13 @@ void loop_once(int timeout_ms)
         struct client *c = ready[i].data.ptr;
         int events = (ready[i].events & EPOLLOUT) != 0 ? ZOOKEEPER_WRITE : 0;
         events |= (ready[i].events & (EPOLLIN | EPOLLHUP | EPOLLERR)) != 0 ? ZOOKEEPER_READ : 0;
-        if (zookeeper_process(c->handle, events) != ZOK) {
-            c->fd = -1;
-        }
-        arm(c);
+        do {
+            if (zookeeper_process(c->handle, events) != ZOK) {
+                c->fd = -1;
+            }
+            arm(c);
+            events = ZOOKEEPER_READ;
+        } while (tls_has_input(c->fd));
     }
     const double now = now_ms();
     if (now - ticked_ms < TICK_MS) {
@@ -124,6 +128,7 @@ void open_clients(int count, char *const hosts[SERVERS])
         c->fd = -1;
         snprintf(c->home, sizeof c->home, "/bench/%05d", i);
         arm(c);
+        loop_once(0); /* TLS handshakes block, and earlier clients could time out. */
         if (i >= CONNECTING_MAX) {
             await_session(&clients[i - CONNECTING_MAX]);
         }

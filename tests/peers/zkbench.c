@@ -4,20 +4,24 @@
  * table.py build and run it.
  *
  *     zkbench [-l] [-w SECONDS] HOST1,HOST2,HOST3 put|get|syncget|lock|handoff CLIENTS SECONDS
+ *     zkbench [-w SECONDS] HOST1,HOST2,HOST3 app CLIENTS SECONDS
  *     zkbench HOST1,HOST2,HOST3 fill CLIENTS ZNODES
  *     zkbench HOST1,HOST2,HOST3 failover 1 PID
  *
- * The first form prints operations per second, or with -l the median latency in microseconds.
- * For a lock, that is the latency of the acquire.  -w sets the warm-up (default: 1).  The
- * second form prints the number of new znodes.  The last kills the process PID, and prints the
- * milliseconds until its client holds a lock again.
+ * The first two forms print operations per second, or with -l the median latency in
+ * microseconds.  For a lock, that is the latency of the acquire.  -w sets the warm-up (default:
+ * 1).  The third form prints the number of new znodes.  The last kills the process PID, and
+ * prints the milliseconds until its client holds a lock again.
  *
- * Each client has its own session and one operation in progress.  The sessions are spread over
- * the servers.  They use ZooKeeper's single-threaded C library, and share one epoll loop.
+ * -t CA,CERT,KEY names the PEM files for mutual TLS.  A lost connection then ends the program.
+ *
+ * Each client has its own session and one operation in progress.
  */
 #include "tests/peers/measure.h"
+#include "tests/peers/zk_app.h"
 #include "tests/peers/zk_loops.h"
 #include "tests/peers/zk_sessions.h"
+#include "tests/peers/zk_tls.h"
 
 #include <err.h>
 #include <signal.h>
@@ -263,6 +267,9 @@ static double run(const char *workload, long amount)
         }
         return measure(lock, amount);
     }
+    if (strcmp(workload, "app") == 0) {
+        return app_measure(warm_up_ms, amount);
+    }
     if (strcmp(workload, "fill") == 0) {
         run_loops(fill, amount);
         return (double)amount;
@@ -270,15 +277,29 @@ static double run(const char *workload, long amount)
     if (strcmp(workload, "failover") == 0) {
         return measure_failover(&clients[0], (pid_t)amount);
     }
-    errx(64, "unknown workload %s; use put, get, syncget, lock, handoff, fill or failover",
+    errx(64, "unknown workload %s; use put, get, syncget, lock, handoff, app, fill or failover",
          workload);
+}
+
+static void split(char *list, int count, const char *noun, char **ret_items)
+{
+    for (int i = 0; i < count; i++) {
+        ret_items[i] = strsep(&list, ",");
+        if (ret_items[i] == NULL) {
+            errx(64, "name %d %s, with commas between them", count, noun);
+        }
+    }
 }
 
 int main(int argc, char **argv)
 {
-    for (int option; (option = getopt(argc, argv, "lw:")) != -1;) {
+    for (int option; (option = getopt(argc, argv, "lt:w:")) != -1;) {
         if (option == 'l') {
             prints_latency = true;
+        } else if (option == 't') {
+            char *files[3];
+            split(optarg, 3, "files", files);
+            tls_enable(files[0], files[1], files[2]);
         } else if (option == 'w') {
             warm_up_ms = (double)number(optarg, 0, SECONDS_MAX) * 1e3;
         } else {
@@ -286,16 +307,12 @@ int main(int argc, char **argv)
         }
     }
     if (argc - optind != 4) {
-        errx(64, "usage: zkbench [-l] [-w SECONDS] HOST1,HOST2,HOST3 WORKLOAD CLIENTS AMOUNT");
+        errx(64, "usage: zkbench [-l] [-t CA,CERT,KEY] [-w SECONDS] HOST1,HOST2,HOST3 WORKLOAD "
+                 "CLIENTS AMOUNT");
     }
     char **words = argv + optind;
     char *hosts[SERVERS];
-    for (int i = 0; i < SERVERS; i++) {
-        hosts[i] = strsep(&words[0], ",");
-        if (hosts[i] == NULL) {
-            errx(64, "name %d servers, with commas between them", SERVERS);
-        }
-    }
+    split(words[0], SERVERS, "servers", hosts);
     const int count = (int)number(words[2], 1, CLIENTS_MAX);
     const long amount = number(words[3], 1, INT32_MAX);
 

@@ -11,7 +11,7 @@ target.  Both systems have their default settings, and sync each write to a fold
 (default: /var/tmp), which must be on a disk.  Nothing else should run meanwhile.
 
 LOCKD_BUILD is the build's folder (default: build).  Needs root, and the packages of Debian
-libzookeeper-java, libzookeeper-st-dev and default-jre-headless.
+libzookeeper-java, libzookeeper-st-dev, libssl-dev and default-jre-headless.
 """
 
 import argparse
