@@ -22,6 +22,7 @@ enum { SOCKETS_MAX = 8192, PREFIX_BYTES = 4, REQUEST_BYTES_MAX = 1 << 20 };
 
 struct connection {
     SSL *ssl; /* Freed when connect() gets the same descriptor again. */
+    struct sockaddr_storage server;
     bool last_read_succeeded;
     bool has_prefix;
     char prefix[PREFIX_BYTES]; /* The length of the next request. */
@@ -61,6 +62,21 @@ bool tls_has_input(int fd)
     return c != NULL && c->last_read_succeeded && SSL_has_pending(c->ssl) == 1;
 }
 
+/* Offers the ticket of an earlier connection to the server, because hundreds of full handshakes
+ * take a JVM seconds.  If that fails, the handshake is a full one. */
+static void offer_ticket(int fd)
+{
+    const struct connection *c = &connections[fd];
+    for (int other = fd - 1; other >= 0; other--) {
+        const struct connection *earlier = find(other);
+        if (earlier != NULL && memcmp(&earlier->server, &c->server, sizeof c->server) == 0 &&
+            SSL_SESSION_is_resumable(SSL_get_session(earlier->ssl)) == 1) {
+            SSL_set_session(c->ssl, SSL_get_session(earlier->ssl));
+            return;
+        }
+    }
+}
+
 /* With TLS, it blocks until the handshake is complete. */
 int connect(int fd, const struct sockaddr *addr, socklen_t len)
 {
@@ -75,7 +91,12 @@ int connect(int fd, const struct sockaddr *addr, socklen_t len)
     struct connection *c = &connections[fd];
     SSL_free(c->ssl);
     *c = (struct connection){.ssl = SSL_new(context)};
-    if (c->ssl == NULL || SSL_set_fd(c->ssl, fd) != 1 || SSL_connect(c->ssl) != 1) {
+    if (c->ssl == NULL || SSL_set_fd(c->ssl, fd) != 1) {
+        fail("allocate a connection");
+    }
+    memcpy(&c->server, addr, len);
+    offer_ticket(fd);
+    if (SSL_connect(c->ssl) != 1) {
         fail("complete the handshake");
     }
     return fcntl(fd, F_SETFL, flags);
