@@ -644,6 +644,13 @@ struct lease_row {
 uint64_t lease_rows_bytes(const struct lease_state *l);
 uint64_t lease_rows_count(const struct lease_state *l);
 
+/* The part of those rows that replace a stored row.  The others are new or deleted. */
+struct lease_updates {
+    uint64_t count;
+    uint64_t bytes;
+};
+struct lease_updates lease_rows_updated(const struct lease_state *l);
+
 /* Visits each record that changed since the last lease_rows_mark_stored() once, with its
  * present encoding. The row is borrowed for the call of `visit`. lease_rows_mark_stored() then
  * counts all of them as stored. */

@@ -402,8 +402,7 @@ static void delete_oldest(struct lease_state *l)
     l->counts.history_bytes -= chunk->size;
     acl_history_drop(l, chunk);
     const struct record record = chunk->record;
-    chunk->record.stored = false;
-    record_removed(l, &chunk->record);
+    record_discard(l, &chunk->record);
     if (record.stored) {
         /* Only the key is needed until a checkpoint has deleted the row. */
         chunk = memory_allocate(l, sizeof *chunk);

@@ -349,6 +349,7 @@ static void check_records(const struct lease_state *l, enum record_kind kind, st
 static void check_dirty(const struct lease_state *l, struct sums *sums)
 {
     uint64_t dirty = 0;
+    struct lease_updates updates = {0};
     const struct list *previous = &l->dirty;
     LIST_FOR_EACH(record, &l->dirty, struct record, dirty_at) {
         assert(record->dirty);
@@ -361,11 +362,14 @@ static void check_dirty(const struct lease_state *l, struct sums *sums)
             sums->memory_bytes += memory_of(record);
         } else {
             dirty++;
+            updates.count += record->stored;
+            updates.bytes += record->stored ? record->row_size : 0;
         }
     }
     assert(previous == l->dirty.prev);
     assert(dirty == sums->dirty);
     assert(l->dirty_bytes == sums->dirty_bytes);
+    assert(l->updates.count == updates.count && l->updates.bytes == updates.bytes);
 }
 
 void lease_check(const struct lease_state *l)

@@ -179,6 +179,11 @@ uint64_t record_hash(const struct record *record, uint32_t *ret_row_size)
 
 /* -------------------------------------------------------------- dirty list */
 
+static bool is_update(const struct record *record)
+{
+    return record->stored && !record->removed;
+}
+
 static void dirty_append(struct lease_state *l, struct record *record)
 {
     assert(!record->dirty);
@@ -186,6 +191,10 @@ static void dirty_append(struct lease_state *l, struct record *record)
     list_push_back(&l->dirty, &record->dirty_at);
     l->dirty_bytes += record->row_size;
     l->dirty_count++;
+    if (is_update(record)) {
+        l->updates.count++;
+        l->updates.bytes += record->row_size;
+    }
 }
 
 static void dirty_unlink(struct lease_state *l, struct record *record)
@@ -196,6 +205,10 @@ static void dirty_unlink(struct lease_state *l, struct record *record)
     record->dirty = false;
     l->dirty_count--;
     l->dirty_bytes -= record->row_size;
+    if (is_update(record)) {
+        l->updates.count--;
+        l->updates.bytes -= record->row_size;
+    }
 }
 
 /* ---------------------------------------------------------------- lifetime */
@@ -208,8 +221,9 @@ static void update_hash(struct lease_state *l, struct record *record)
     l->digest += hash - record->hash;
     record->hash = hash;
     if (record->dirty) {
-        l->dirty_bytes += row_size;
-        l->dirty_bytes -= record->row_size;
+        const uint64_t growth = (uint64_t)row_size - record->row_size; /* Wraps if negative. */
+        l->dirty_bytes += growth;
+        l->updates.bytes += is_update(record) ? growth : 0;
     }
     record->row_size = row_size;
 }
@@ -290,7 +304,7 @@ static void release(struct lease_state *l, struct record *record)
     }
 }
 
-void record_removed(struct lease_state *l, struct record *record)
+static void detach(struct lease_state *l, struct record *record)
 {
     assert(!record->removed);
     assert(record->key.kind != RECORD_COUNTERS);
@@ -300,11 +314,22 @@ void record_removed(struct lease_state *l, struct record *record)
     if (record->dirty) {
         dirty_unlink(l, record);
     }
+}
+
+void record_removed(struct lease_state *l, struct record *record)
+{
+    detach(l, record);
     if (record->stored) {
         record_gone(l, record, record->key);
     } else {
         release(l, record);
     }
+}
+
+void record_discard(struct lease_state *l, struct record *record)
+{
+    detach(l, record);
+    release(l, record);
 }
 
 void record_gone(struct lease_state *l, struct record *record, struct record_key key)
@@ -375,6 +400,11 @@ uint64_t lease_rows_bytes(const struct lease_state *l)
 uint64_t lease_rows_count(const struct lease_state *l)
 {
     return l->dirty_count;
+}
+
+struct lease_updates lease_rows_updated(const struct lease_state *l)
+{
+    return l->updates;
 }
 
 void lease_rows_visit(const struct lease_state *l,

@@ -131,6 +131,10 @@ void record_added(struct lease_state *l, struct record *record, struct record_ke
 void record_changed(struct lease_state *l, struct record *record);
 void record_removed(struct lease_state *l, struct record *record);
 
+/* Like record_removed(), but releases the struct at once. If the record has a stored row, the
+ * caller must pass its key to record_gone(). */
+void record_discard(struct lease_state *l, struct record *record);
+
 /* Makes `record` stand for a removed one whose row the next checkpoint must delete. */
 void record_gone(struct lease_state *l, struct record *record, struct record_key key);
 

@@ -153,6 +153,7 @@ struct lease_state {
     struct list dirty; /* Changed records, in the order of their first change. */
     uint64_t dirty_bytes;
     uint64_t dirty_count;
+    struct lease_updates updates;
 
     struct record_key loaded; /* Key of the last loaded row; kind 0: none. */
     uint8_t *scratch;         /* RECORD_VALUE_MAX bytes, in which one row is encoded. */
