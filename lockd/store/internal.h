@@ -212,6 +212,7 @@ struct store {
     uint64_t rows;      /* Rows in that copy, which shows if some are missing. */
     uint64_t copy_last; /* No row belongs to a higher copy. */
     struct scrub scrub;
+    bool large_cache; /* See store_size_cache(). */
     bool has_garbage; /* There may be copies to delete. */
     uint32_t passes;  /* Calls of store_maintain() that weren't idle. */
     bool received;    /* A transfer has ended: nothing more is written. */
@@ -326,6 +327,9 @@ enum store_rc store_replace(struct store *old, const struct store_content *conte
 
 /* Is there space for a checkpoint, and for the WAL to grow again?  In sqlite.c. */
 bool store_has_room(struct store *store);
+
+/* Makes SQLite's cache large, for checkpoints with many rows, or small again. */
+void store_size_cache(struct store *store, bool large);
 
 /* Returns the name of the VFS that writes the WAL with few system calls.  The first call
  * registers it on top of the VFS that is the default at that time.  In vfs.c. */

@@ -16,6 +16,7 @@
 enum {
     TRIM_EXTRA_BYTES = 2 << 20, /* A checkpoint may trim this much more than the log has grown. */
     TRIM_ROW_BYTES_MIN = 512,   /* A smaller row counts as this much work. */
+    LARGE_SET_ROWS = 256,       /* From this many rows, a checkpoint needs the large cache. */
 };
 
 /* --------------------------------------------------------------------- read */
@@ -467,9 +468,13 @@ enum store_rc store_write(struct store *store, const struct store_batch *batches
     if (store_watch_length(store) != STORE_OK) {
         return STORE_IO;
     }
+    const struct store_set *set = count > 0 ? batches[count - 1].set : NULL;
+    if (set != NULL && set->rows_count >= LARGE_SET_ROWS) {
+        store_size_cache(store, /* large= */ true);
+    }
     if (store_run(store, STMT_BEGIN) && put_batches(store, batches, count) &&
         store_run(store, STMT_COMMIT)) {
-        if (count > 0 && batches[count - 1].set != NULL) {
+        if (set != NULL) {
             store_cache_votes(store);
         }
         return store_confirm(store);

@@ -30,15 +30,19 @@
 #include <unistd.h>
 
 enum {
-    WAL_BUSY_BYTES = 8 * 1024 * 1024,
-    WAL_TIGHT_BYTES = 4 * 1024 * 1024,
-    DISK_TIGHT_BYTES = 256 * 1024 * 1024,
+    /* Sizes above which a WAL checkpoint is due.  No vote is written during one, so a larger WAL
+     * raises the tail latency.  A smaller one costs more syncs. */
+    WAL_BUSY_BYTES = 4 * 1024 * 1024,
     WAL_IDLE_BYTES = 1024 * 1024,
     WAL_RESERVE_BYTES = 16 * 1024 * 1024,
+    DISK_TIGHT_BYTES = 256 * 1024 * 1024,
     GARBAGE_EVERY = 8, /* Calls of store_maintain() for each deletion, while busy. */
 };
 
 /* -------------------------------------------------------------- the settings */
+
+#define CACHE_SMALL "-1024" /* A negative size is in KiB. */
+#define CACHE_LARGE "-8192"
 
 struct setting {
     const char *name;
@@ -51,7 +55,7 @@ struct setting {
  *
  *     journal_mode, synchronous  A commit is one sequential write and one sync.  NORMAL would omit
  *                                the sync.
- *     wal_autocheckpoint         The writer runs WAL checkpoints between commits; see wal_limit().
+ *     wal_autocheckpoint         store_maintain() runs WAL checkpoints between commits.
  *     journal_size_limit         The WAL is overwritten, not truncated, because a file that doesn't
  *                                grow syncs faster.
  *     mmap_size                  A read error is a return code, not SIGBUS.
@@ -62,7 +66,7 @@ struct setting {
  *     trusted_schema
  *     temp_store                 There are no temporary files.
  *     cache_size                 Requests are served from memory, and a checkpoint writes its rows
- *                                in order.
+ *                                in order.  See also store_size_cache().
  *     cache_spill                A usual checkpoint stays in memory until its commit.  If a page
  *                                changes after it was spilled into the WAL, SQLite rewrites the
  *                                header of each later frame.
@@ -73,7 +77,7 @@ static const struct setting settings[] = {
     {"cell_size_check", "ON", "1"},
     {"trusted_schema", "OFF", "0"},
     {"temp_store", "MEMORY", "2"},
-    {"cache_size", "-1024", "-1024"},
+    {"cache_size", CACHE_SMALL, CACHE_SMALL},
     {"cache_spill", "1000", "1000"},
     {"journal_mode", "WAL", "wal"},
     {"synchronous", "FULL", "2"},
@@ -452,14 +456,18 @@ void store_close(struct store *store)
 
 /* ----------------------------------------------------------------- maintain */
 
-/* The size above which a WAL checkpoint is due.  Fewer of them mean fewer syncs, and fewer copies
- * of pages that change often.  But a small `disk_reserve_mib` leaves no room for a large WAL. */
-static uint64_t wal_limit(const struct store *store, bool idle)
+/* While more pages are dirty than its cache holds, SQLite keeps no clean page, and reads the path
+ * from the root again for each row.  A failure only leaves the old size. */
+void store_size_cache(struct store *store, bool large)
 {
-    if (idle) {
-        return WAL_IDLE_BYTES;
+    if (large == store->large_cache) {
+        return;
     }
-    return store->disk_free_bytes < DISK_TIGHT_BYTES ? WAL_TIGHT_BYTES : WAL_BUSY_BYTES;
+    store_cache_votes(store); /* A cache that shrinks keeps the pages that were used last. */
+    const char *sql = large ? "PRAGMA cache_size=" CACHE_LARGE : "PRAGMA cache_size=" CACHE_SMALL;
+    if (sqlite3_exec(store->db, sql, NULL, NULL, NULL) == SQLITE_OK) {
+        store->large_cache = large;
+    }
 }
 
 enum store_rc store_maintain(struct store *store, bool idle)
@@ -467,6 +475,9 @@ enum store_rc store_maintain(struct store *store, bool idle)
     assert(store->mode == STORE_SERVE);
     if (store->failed) {
         return STORE_IO;
+    }
+    if (idle) {
+        store_size_cache(store, /* large= */ false);
     }
     const bool due = store->has_garbage && (idle || ++store->passes % GARBAGE_EVERY == 0);
     if (due && store_watch_length(store) != STORE_OK) {
@@ -478,7 +489,9 @@ enum store_rc store_maintain(struct store *store, bool idle)
         return STORE_IO;
     }
     const uint64_t bytes = (uint64_t)store->wal_frames * WAL_FRAME;
-    if (bytes <= wal_limit(store, idle)) {
+    /* A snapshot's pages are written only once, so a large WAL would just make larger bursts. */
+    const bool small = idle || store->receiving.copy != 0;
+    if (bytes <= (small ? WAL_IDLE_BYTES : WAL_BUSY_BYTES)) {
         return STORE_OK;
     }
     return store_restart_wal(store, /* truncate= */ false) == STORE_OK ? STORE_OK : STORE_IO;
@@ -513,4 +526,9 @@ uint64_t store_free_bytes(struct store *store)
     sqlite3_reset(stmt);
     /* Free pages of the file are only of use while the WAL can still grow. */
     return disk < WAL_RESERVE_BYTES ? disk : disk + pages * STORE_PAGE;
+}
+
+bool store_is_tight(const struct store *store)
+{
+    return store->disk_free_bytes < DISK_TIGHT_BYTES;
 }

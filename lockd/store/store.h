@@ -270,9 +270,9 @@ enum store_rc store_write(struct store *store, const struct store_batch *batches
                           uint32_t count);
 
 /* Maintenance, which may be called at any time between commits.  Runs a checkpoint if the WAL
- * is larger than 1 MiB when `idle`, otherwise 4 MiB, or 8 MiB if store_free_bytes() last found
- * ample space.  Deletes a part of the garbage: rows that ended snapshots have left in the
- * tables. */
+ * is larger than 1 MiB when `idle` or receiving a snapshot, otherwise 4 MiB.  Deletes a part of
+ * the garbage: rows that ended snapshots have left in the tables.  When `idle`, it also shrinks
+ * SQLite's cache. */
 enum store_rc store_maintain(struct store *store, bool idle);
 
 /* Are the store's files still in place?  store_write() checks that too; call this regularly for
@@ -320,6 +320,10 @@ enum store_rc store_settle(struct store *store);
 /* Bytes that the store can still use: free space in the file system, and free pages in the
  * store's own file, which trimmed log rows leave behind.  0: unknown. */
 uint64_t store_free_bytes(struct store *store);
+
+/* Did the last store_free_bytes() find too little space for the WAL of large checkpoints?  Free
+ * pages don't count here. */
+bool store_is_tight(const struct store *store);
 
 /* Writes everything to a plain SQLite file with readable columns, for sqlite3(1).
  * STORE_DAMAGED: the file has only what could be read. */

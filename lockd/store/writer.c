@@ -4,8 +4,11 @@
  *
  *     pass:   all log batches that queued  ->  one transaction  ->  wake
  *             one read                     ->  wake
- *             one checkpoint               ->  one transaction  ->  wake
  *             a WAL checkpoint, if one is due
+ *             one checkpoint               ->  one transaction  ->  wake
+ *
+ * A checkpoint often fills the WAL.  It comes last, so that votes are written between it and the
+ * WAL checkpoint that it causes.
  *
  * Every pass begins with the log, so a vote waits for at most one step of each other kind.  A batch
  * is split when it is queued: one job has what belongs to the log, another one the checkpoint.
@@ -296,6 +299,7 @@ static void check_space(struct store_writer *w)
     const uint64_t free_bytes = store_free_bytes(w->store);
     pthread_mutex_lock(&w->lock);
     w->report.free_bytes = free_bytes;
+    w->report.tight = store_is_tight(w->store);
     pthread_mutex_unlock(&w->lock);
     w->wake(w->context);
 }
@@ -398,8 +402,8 @@ static void *run(void *argument)
         if (wait_for_work(w, scrub_left > 0 ? 0 : wait_ms * 1000)) {
             commit(w, take_logs);
             read_one(w);
-            commit(w, take_set);
             maintain(w, /* idle= */ false);
+            commit(w, take_set);
             maintained = false;
         } else if (!maintained && scrub_left == 0) {
             maintain(w, /* idle= */ true);

@@ -137,8 +137,8 @@ static void a_promise_survives_a_lost_write(void **state)
 }
 
 /* The checkpoint writes more pages than SQLite's cache holds.  `zeros`: how many bytes are lost at
- * the start of a page of the vote, which links to its next page. */
-static void damage_an_open_vote(size_t zeros)
+ * the start of a page of the vote, which links to its next page.  `idle`: the cache shrinks. */
+static void damage_an_open_vote(size_t zeros, bool idle)
 {
     enum { ROWS = 4000 };
     static uint8_t data[3 * PAGE], keys[ROWS][2], value[3000];
@@ -158,6 +158,15 @@ static void damage_an_open_vote(size_t zeros)
     const struct store_set set = {
         .rows = rows, .rows_count = ROWS, .applied_slot = boot.applied_slot};
     assert_int_equal(store_write(store, &(struct store_batch){.set = &set}, 1), STORE_OK);
+    if (idle) { /* A snapshot's pages become the most recently used. */
+        struct paxos_part part = {0};
+        for (unsigned i = 0; i < 8; i++) {
+            const struct paxos_part_wanted wanted = {
+                .slot = part.slot, .at = part.next, .bytes = PAXOS_PART_BYTES};
+            assert_int_equal(store_part(store, &wanted, &part), STORE_OK);
+        }
+        assert_int_equal(store_maintain(store, /* idle= */ true), STORE_OK);
+    }
     assert_int_equal(store_settle(store), STORE_OK);
 
     size_t size = 0;
@@ -181,13 +190,19 @@ static void damage_an_open_vote(size_t zeros)
 static void an_open_vote_survives_damage_after_a_large_checkpoint(void **state)
 {
     (void)state;
-    damage_an_open_vote(/* zeros= */ 0);
+    damage_an_open_vote(/* zeros= */ 0, /* idle= */ false);
+}
+
+static void an_open_vote_survives_damage_after_the_cache_shrinks(void **state)
+{
+    (void)state;
+    damage_an_open_vote(/* zeros= */ 0, /* idle= */ true);
 }
 
 static void an_open_vote_survives_a_lost_sector(void **state)
 {
     (void)state;
-    damage_an_open_vote(/* zeros= */ 512);
+    damage_an_open_vote(/* zeros= */ 512, /* idle= */ false);
 }
 
 /* The file grows by the checkpoint that writes the votes again. */
@@ -243,6 +258,7 @@ int main(void)
         TEST(the_damaged_row_of_a_lost_page_is_found),
         TEST(a_promise_survives_a_lost_write),
         TEST(an_open_vote_survives_damage_after_a_large_checkpoint),
+        TEST(an_open_vote_survives_damage_after_the_cache_shrinks),
         TEST(an_open_vote_survives_a_lost_sector),
         TEST(a_page_is_lost_while_the_file_grows),
         TEST(a_row_is_lost_on_a_full_disk),

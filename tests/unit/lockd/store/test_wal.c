@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test_wal.c -- how much space and how many writes the WAL takes.
+ * test_wal.c -- how much space and memory, and how many writes, commits take.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -8,7 +8,9 @@
 #include <sys/statvfs.h>
 
 #include <cmocka.h>
+#include <sqlite3.h>
 
+#include "paxos/base/hash.h"
 #include "tests/unit/lockd/store/drive.h"
 #include "tests/unit/lockd/store/scene.h"
 
@@ -61,15 +63,43 @@ static size_t busy_wal_mib(void)
     return size / MIB;
 }
 
-static void the_wal_is_large_only_with_ample_space(void **state)
+static void the_wal_is_small_even_with_ample_space(void **state)
 {
     (void)state;
-    free_mib = 255;
+    free_mib = 100000;
     (void)store_free_bytes(store);
     assert_int_equal(busy_wal_mib(), 4);
-    free_mib = 256;
-    (void)store_free_bytes(store);
-    assert_int_equal(busy_wal_mib(), 8);
+}
+
+static void the_wal_is_smaller_while_a_snapshot_arrives(void **state)
+{
+    (void)state;
+    static const uint8_t row[] = {1, 'k', 0, 0, 0, 1, 'v'};
+    const struct paxos_part first = {.slot = 1,
+                                     .next = {.size = 1, .bytes = {'k'}},
+                                     .data = bytes_of(row, sizeof(row)),
+                                     .checksum = hash64(row, sizeof(row))};
+    assert_int_equal(store_write(store, &(struct store_batch){.part = &first}, 1), STORE_OK);
+    assert_int_equal(busy_wal_mib(), 1);
+}
+
+static void the_cache_is_large_only_while_the_store_is_busy(void **state)
+{
+    (void)state;
+    enum { ROWS = 4000 };
+    static uint8_t keys[ROWS][2], value[3000];
+    static struct lease_row rows[ROWS];
+    for (unsigned i = 0; i < ROWS; i++) {
+        keys[i][0] = (uint8_t)(i >> 8);
+        keys[i][1] = (uint8_t)i;
+        rows[i] = (struct lease_row){bytes_of(keys[i], 2), bytes_of(value, sizeof(value))};
+    }
+    const struct store_set set = {.rows = rows, .rows_count = ROWS};
+    assert_int_equal(store_write(store, &(struct store_batch){.set = &set}, 1), STORE_OK);
+    assert_int_equal(store_maintain(store, /* idle= */ false), STORE_OK);
+    assert_in_range(sqlite3_memory_used(), 7 * MIB, 9 * MIB);
+    assert_int_equal(store_maintain(store, /* idle= */ true), STORE_OK);
+    assert_in_range(sqlite3_memory_used(), 0, 2 * MIB);
 }
 
 /* Like a checkpoint, it exceeds SQLite's cache, and finally changes its first pages again. */
@@ -93,7 +123,9 @@ static void a_commit_of_3_mb_takes_few_writes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(the_wal_is_large_only_with_ample_space),
+        TEST(the_wal_is_small_even_with_ample_space),
+        TEST(the_wal_is_smaller_while_a_snapshot_arrives),
+        TEST(the_cache_is_large_only_while_the_store_is_busy),
         TEST(a_commit_of_3_mb_takes_few_writes),
     };
     drive_register();
