@@ -37,7 +37,7 @@ enum {
                                          * refused before. */
     SERVICE_PROPOSE_DELAY_MS = 2,       /* How long a command may wait for others to share its
                                          * slot. */
-    SERVICE_SET_BYTES = 1024 * 1024,    /* Average size of the changed rows at which they are
+    SERVICE_SET_BYTES = 1024 * 1024,    /* Average size of the new rows at which changes are
                                          * written to the tables.  No vote is written meanwhile. */
     SERVICE_SET_MS = 1000,              /* Changes are written after this time at the latest. */
     SERVICE_TURN_WORK = 8192,           /* Changed records at which a turn stops applying. */
@@ -532,6 +532,9 @@ void service_set_shortages(struct service *s, unsigned shortages);
 /* How much memory (PAXOS_MEMORY_LOW) or disk space (PAXOS_DISK_LOW) this replica has left.  A mover
  * asks the master for that before it migrates a large directory. */
 void service_set_free(struct service *s, enum paxos_shortage of, uint64_t free_bytes);
+
+/* Keeps checkpoints small, as a shortage does, but refuses nothing. */
+void service_set_tight_disk(struct service *s, bool tight);
 
 /* Begins a clean shutdown: refuses new requests, completes those that are under way and
  * hands the mastership over.  The shutdown is complete when service_idle() returns true. */

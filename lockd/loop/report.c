@@ -127,6 +127,7 @@ void loop_take_report(struct loop *l)
     }
     if (report->free_bytes != UINT64_MAX) {
         check_space(l, report->free_bytes);
+        service_set_tight_disk(l->service, report->tight);
     }
     handle_damage(l, &report->scrub);
     if (report->received) {

@@ -63,9 +63,9 @@ compare() {
         failed=$((failed + 1))
 }
 
-# For workloads that the release's lockbench may lack.
+# compare_servers 'WORKLOAD' [CLIENTS], for workloads that the release's lockbench may lack.
 compare_servers() {
-    compare "$1 --clients 256" --judge ops_per_s --lockbench "$today/tools/lockbench"
+    compare "$1 --clients ${2:-256}" --judge ops_per_s --lockbench "$today/tools/lockbench"
 }
 
 compared=0 failed=0
@@ -84,7 +84,7 @@ for release in "${releases[@]}"; do
         --tolerance $((10#$tolerance + allowance))
     compare_servers 'put --data varied'
     compare_servers 'mixed --reads 0 --names 10000 --data varied'
-    compare_servers 'elect --value-bytes 100000'
+    compare_servers 'elect --value-bytes 100000' 64
     for workload in 'lock --fresh file' app; do
         if git -C "$root" grep -q 'Ephemeral locks' "$release" -- libclient/lockd.h; then
             compare_servers "$workload"

@@ -36,7 +36,7 @@ foreach unit : [
    ['access', 'backlog', 'cache', 'cache_bounds', 'cache_commands', 'cache_lease', 'cache_model',
     'cleanup', 'credentials', 'delay', 'ending', 'exceeded', 'first_admin', 'group', 'group_cache',
     'ephemeral', 'forward', 'group_watch', 'leader', 'map_check', 'watch_cursor',
-    'budgets', 'gate', 'group_times', 'orphan', 'pace', 'read_lanes',
+    'budgets', 'gate', 'group_times', 'orphan', 'pace', 'read_lanes', 'tables',
     'level', 'limits', 'lock', 'open', 'operators', 'overview', 'ownership',
     'queue', 'quota', 'service', 'session', 'session_list', 'twophase', 'twophase_others',
     'twophase_conflicts', 'crowds', 'shortage', 'storm', 'timers', 'txn', 'watch', 'watch_bounds',

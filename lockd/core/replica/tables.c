@@ -27,13 +27,14 @@
 enum {
     TURN_ROWS = 2,        /* A turn copies 16,384 rows... */
     TURN_BYTES = 512,     /* ...or 4 MiB. */
+    UPDATED_ROWS = 1,     /* A checkpoint is due by 8,192 updated rows. */
     CHANGED_ROWS = 8,     /* Applying stops at 65,536 changed rows... */
     CHANGED_BYTES = 1024, /* ...or 8 MiB. */
     COPIED_BYTES = 2048,  /* A checkpoint above 16 MiB borrows. */
 };
 
 enum {
-    KEPT_BYTES_MAX = 24 << 20, /* Larger buffers are freed after their checkpoint. */
+    KEPT_BYTES_MAX = 24 << 20, /* Buffers that a busy replica keeps for its next checkpoint. */
     ROW_BYTES_MIN = 64,        /* Smaller rows, such as deletions, take as long to write. */
 };
 
@@ -50,6 +51,7 @@ struct set_copy {
     struct store_set set;
     bool copying;     /* It has only some of the changed rows so far. */
     bool borrows;     /* Its tails are in the live state. */
+    bool busy;        /* Its size made it due, so another one will probably follow soon. */
     bool outstanding; /* The checkpoint is not durable yet. */
 };
 
@@ -59,7 +61,9 @@ struct tables {
      * until an entry changes them. */
     struct paxos_members members;
     bool dirty;         /* Slots were applied since the last checkpoint. */
-    uint64_t dirty_ms;  /* When the first of those slots was applied. */
+    uint64_t due_ms;    /* When their checkpoint is due at the latest. */
+    uint16_t stagger;   /* Random; see staggered(). */
+    bool tight_disk;    /* See service_set_tight_disk(). */
     bool wanted;        /* A peer needs those slots. */
     uint64_t slot;      /* The tables on disk hold the state after this slot. */
     uint64_t log_first; /* See struct service_status. */
@@ -115,21 +119,40 @@ static void point_rows(struct set_copy *copy)
     copy->set.tails = copy->tails;
 }
 
-/* The size of the changed rows at which a checkpoint is due.  It differs between replicas, and from
- * one checkpoint to the next.  Otherwise all replicas would write their checkpoints at the same
- * time, and no majority would be free to vote. */
-static size_t due_bytes(const struct service *s)
+/* A number from `low` to `high` that differs between replicas, and from one checkpoint to the next.
+ * With fixed thresholds, all replicas would write their checkpoints at the same time, and no
+ * majority would be free to vote. */
+static uint64_t staggered(const struct service *s, uint64_t low, uint64_t high)
 {
-    const uint64_t last = s->tables->copy.set.applied_slot;
-    const uint64_t chance = hash64_seeded(&last, sizeof last, s->config.paxos.seed);
-    return SERVICE_SET_BYTES / 2 + chance % SERVICE_SET_BYTES;
+    return low + (high - low) * s->tables->stagger / UINT16_MAX;
+}
+
+/* New rows are appended, and cost the same whenever they are written, so small checkpoints suit
+ * them.  Updates get cheaper by waiting: a row that changes again is written once, and neighbors
+ * share a page.  So updates postpone a checkpoint until new rows outweigh them.  Their number is
+ * limited, because in a large state each may take a page of its own.  A replica with little disk
+ * space or memory can't afford to wait. */
+static bool has_enough_rows(const struct service *s)
+{
+    const bool may_wait = s->shortages == 0 && !s->tables->tight_disk;
+    const struct lease_updates updates =
+        may_wait ? lease_rows_updated(s->state) : (struct lease_updates){0};
+    const uint64_t bytes = lease_rows_bytes(s->state), full = scaled(s, CHANGED_BYTES);
+    const uint64_t updates_max = scaled(s, UPDATED_ROWS);
+    const uint64_t due = staggered(s, SERVICE_SET_BYTES / 2, SERVICE_SET_BYTES * 3 / 2);
+    return bytes - updates.bytes >= due + updates.bytes ||
+           bytes >= staggered(s, full - full / 8, full) ||
+           updates.count >= staggered(s, updates_max / 2, updates_max) ||
+           lease_rows_count(s->state) >= due / ROW_BYTES_MIN;
 }
 
 static void tables_changed(struct service *s)
 {
     if (!s->tables->dirty) {
+        const uint64_t last = s->tables->copy.set.applied_slot;
         s->tables->dirty = true;
-        s->tables->dirty_ms = s->now_ms;
+        s->tables->stagger = (uint16_t)hash64_seeded(&last, sizeof last, s->config.paxos.seed);
+        s->tables->due_ms = s->now_ms + staggered(s, SERVICE_SET_MS * 3 / 4, SERVICE_SET_MS);
     }
 }
 
@@ -156,11 +179,14 @@ void tables_hurry(struct service *s)
     s->tables->wanted = s->tables->dirty;
 }
 
+void service_set_tight_disk(struct service *s, bool tight)
+{
+    s->tables->tight_disk = tight;
+}
+
 uint64_t tables_wake_ms(const struct service *s)
 {
-    return s->tables->dirty && !s->tables->copy.outstanding
-               ? s->tables->dirty_ms + SERVICE_SET_MS
-               : UINT64_MAX;
+    return s->tables->dirty && !s->tables->copy.outstanding ? s->tables->due_ms : UINT64_MAX;
 }
 
 bool tables_current(const struct service *s)
@@ -215,10 +241,8 @@ bool tables_due(const struct service *s, bool is_last)
     if (s->tables->copy.outstanding || !s->tables->dirty) {
         return false;
     }
-    const uint64_t due = due_bytes(s);
-    return !tables_allow_changes(s) || lease_rows_bytes(s->state) >= due ||
-           lease_rows_count(s->state) >= due / ROW_BYTES_MIN ||
-           s->now_ms >= s->tables->dirty_ms + SERVICE_SET_MS || s->tables->wanted || is_last;
+    return !tables_allow_changes(s) || has_enough_rows(s) || s->now_ms >= s->tables->due_ms ||
+           s->tables->wanted || is_last;
 }
 
 /* Like table_grow() for a table whose elements aren't needed, but it doesn't round up. */
@@ -238,6 +262,7 @@ static void begin_copy(struct service *s, struct set_copy *copy)
     const size_t rows = lease_rows_count(s->state);
     const size_t bytes = lease_rows_bytes(s->state);
     copy->copying = true;
+    copy->busy = has_enough_rows(s);
     copy->borrows = bytes > scaled(s, COPIED_BYTES);
     copy->rows = reserve(s, copy->rows, &copy->rows_capacity, rows, sizeof *copy->rows);
     if (!copy->borrows) {
@@ -314,7 +339,7 @@ void service_set_durable(struct service *s, uint64_t applied_slot)
         return; /* An older set, or one that was reported before. */
     }
     all->copy.outstanding = false;
-    if (all->copy.borrows ||
+    if (all->copy.borrows || !all->copy.busy ||
         all->copy.bytes_capacity + all->copy.rows_capacity * sizeof *all->copy.rows >
             KEPT_BYTES_MAX) {
         free_buffers(s, &all->copy);

@@ -289,4 +289,13 @@ def _():
         note(f"longest gap {writers.longest_gap() * 1000:.0f} ms")
 
 
+@case("checkpoints stay small on a small disk, although no space is reserved")
+def _():
+    with small_disks(count=1, disk_reserve_mib=0) as cell, cell.client() as client:
+        for number in range(120):
+            client.call("node.put", name=f"{NAME}{number % 40}", content=f"{number:05}" * 50000)
+        size = (cell.master().folder / "store.db-wal").stat().st_size
+        assert size < 7 << 20, size
+
+
 main()
