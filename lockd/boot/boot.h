@@ -18,7 +18,6 @@ enum {
     BOOT_WATCHES_MAX = 1000000,        /* On all connections together. */
     BOOT_KEEPALIVES_BUSY = 5000,       /* Leases are stretched from this many KeepAlives/s. */
     BOOT_LOG_BYTES = 64 * 1024 * 1024, /* Size of the log for members that have to catch up. */
-    BOOT_PART_MS = 50,     /* Between pieces of a large snapshot: at most 5 MiB/s. */
     BOOT_CHECK_MS = 60000, /* Between comparisons of the members' states. */
     BOOT_MARK_LAG = 8,     /* Slots by which the stored chosen mark may lag behind votes. */
 };

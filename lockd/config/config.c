@@ -37,6 +37,7 @@ static void set_defaults(struct config *config)
         .election_jitter_ms_max = 150,
         .clock_drift_ppm = 10000,
         .disk_stall_ms = 2000,
+        .snapshot_pause_ms = 5,
         .lease_reads = false,
         .line_deadline_ms = 10000,
         .idle_deadline_ms = 60000,

@@ -145,6 +145,7 @@ struct config {
     uint32_t election_jitter_ms_max;
     uint32_t clock_drift_ppm;
     uint32_t disk_stall_ms;
+    uint32_t snapshot_pause_ms; /* Between the pieces of a large snapshot that is received. */
     bool lease_reads;
 
     uint32_t line_deadline_ms;

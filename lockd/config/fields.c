@@ -264,6 +264,8 @@ static const struct field fields[] = {
      false},
     {"disk_stall_ms", read_number, INTO(disk_stall_ms), 100, 600000,
      "a whole number from 100 to 600000", false},
+    {"snapshot_pause_ms", read_number, INTO(snapshot_pause_ms), 0, 1000,
+     "a whole number from 0 to 1000", false},
     {"lease_reads", read_bool, INTO(lease_reads), 0, 0, "true or false", false},
     {"line_deadline_ms", read_number, INTO(line_deadline_ms), 100, 3600000,
      "a whole number from 100 to 3600000", false},

@@ -47,6 +47,7 @@ SETTINGS = {  # None is the default.
     # These go into the file as they are.
     "election_jitter_ms": (None, (1, 1), Late((60_000, 60_000))),
     "disk_stall_ms": (None, Late(100), 600_000),
+    "snapshot_pause_ms": (None, 0, 1000),
     "clock_drift_percent": (None, 0, 20),
     "lease_reads": (None, True),
     "clients_max": (None, Late(1), 1_000_000),

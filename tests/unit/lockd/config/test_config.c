@@ -72,6 +72,7 @@ static void a_minimal_file_is_enough(void **state)
     assert_int_equal(config.election_jitter_ms_max, 150);
     assert_int_equal(config.clock_drift_ppm, 10000);
     assert_int_equal(config.disk_stall_ms, 2000);
+    assert_int_equal(config.snapshot_pause_ms, 5);
     assert_int_equal(config.poll_us, 0);
     assert_false(config.lease_reads);
     assert_int_equal(config.line_deadline_ms, 10000);
