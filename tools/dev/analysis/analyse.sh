@@ -47,7 +47,7 @@ peers() {
     need_packages "${PEER_LINT_PACKAGES[@]}" || return 1
     MYPYPATH=tests/process:tests/bench/growth:tests/zookeeper/judges mypy --strict \
         --allow-untyped-calls --python-version 3.9 --follow-imports silent --cache-dir /dev/null \
-        tests/peers/{table,part_*,chart,measuring,sandbox,servers}.py || return 1
+        tests/peers/{table,part_*,chart,measuring,sandbox,*servers,turns}.py || return 1
     clang-tidy --quiet --header-filter=tests/peers tests/peers/*.c -- -I. -Wall -Wextra || return 1
     gofmt -d tests/peers | (! grep .) || return 1
     GO111MODULE=off GOPATH=/usr/share/gocode go vet tests/peers/*.go
