@@ -129,6 +129,12 @@ void loop_take_report(struct loop *l)
         check_space(l, report->free_bytes);
         service_set_tight_disk(l->service, report->tight);
     }
+    if (report->dropped_snapshot) {
+        trace_event(TRACE_WARN, "snapshot.dropped",
+                    trace_text("reason", "the disk is nearly full"),
+                    trace_text("consequence", "a backup or a replica's catch-up begins again, "
+                                              "and needs more free space here or fewer changes"));
+    }
     handle_damage(l, &report->scrub);
     if (report->received) {
         l->restart = "installed a snapshot";

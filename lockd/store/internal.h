@@ -103,6 +103,7 @@ enum store_meta {
     X(STMT_ORIGINAL_SAVE,                                                                      \
       "INSERT OR IGNORE INTO state (copy, key, value, sum) SELECT ?1, key,"                    \
       " value, sum FROM state WHERE copy = ?2 AND key = ?3")                                   \
+    X(STMT_ORIGINAL_SIZE, "SELECT length(value) FROM state WHERE copy = ?1 AND key = ?2")      \
     X(STMT_ORIGINAL_NONE, "INSERT OR IGNORE INTO state (copy, key, value, sum)"                \
                           " VALUES (?1, ?2, x'', ?3)")                                         \
     X(STMT_COPY_NEXT, "SELECT min(copy) FROM state WHERE copy > ?1")                           \
@@ -153,6 +154,8 @@ struct store_snapshot {
     bool all_read;               /* That reader has read everything. */
     uint64_t reached_rows;       /* Rows up to that position. */
     uint64_t total;              /* Sum of the pieces' checksums up to there. */
+    uint64_t saved_bytes;        /* Of the originals. */
+    uint64_t saved_bytes_max;    /* For which the disk has room during this checkpoint. */
 };
 
 /* The snapshot that is being received.  See receive.c. */
@@ -217,6 +220,7 @@ struct store {
     uint32_t passes;  /* Calls of store_maintain() that weren't idle. */
     bool received;    /* A transfer has ended: nothing more is written. */
     struct store_snapshot snapshot;
+    bool dropped_snapshot; /* See store_dropped_snapshot(). */
     struct store_receiving receiving;
     int disk;            /* The store's file, for disk.c alone; -1: not open. */
     uint8_t *disk_block; /* A part of that file. */
@@ -327,6 +331,10 @@ enum store_rc store_replace(struct store *old, const struct store_content *conte
 
 /* Is there space for a checkpoint, and for the WAL to grow again?  In sqlite.c. */
 bool store_has_room(struct store *store);
+
+/* How many bytes of optional rows one transaction may add, without taking the space that the
+ * replica needs to keep running. */
+uint64_t store_spare_bytes(struct store *store);
 
 /* Makes SQLite's cache large, for checkpoints with many rows, or small again. */
 void store_size_cache(struct store *store, bool large);
@@ -511,8 +519,11 @@ bool store_row_put(struct store *store, const struct lease_row *row);
 /* Adds a new row to any copy, without counting it. */
 bool store_row_add(struct store *store, uint64_t copy, const struct lease_row *row);
 
+/* Measures the room for originals.  Call this before the first row of a checkpoint. */
+void store_limit_originals(struct store *store);
+
 /* Saves a row in use for the open snapshot, if there is one.  Call this before the row
- * changes. */
+ * changes.  Ends the snapshot if the disk has no room for further originals. */
 bool store_save_original(struct store *store, struct bytes key);
 
 /* Writes a received piece.  With the last one, the snapshot may become the state. */

@@ -386,6 +386,7 @@ static bool put_rows(struct store *store, const struct store_set *set)
     const uint32_t count = set->rows_count;
     const struct lease_row **sorted = count > 1 ? malloc(count * sizeof(void *)) : NULL;
     bool written = true;
+    store_limit_originals(store);
     if (sorted != NULL) {
         for (uint32_t i = 0; i < count; i++) {
             sorted[i] = &rows[i];

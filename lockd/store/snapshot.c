@@ -16,6 +16,9 @@
  * None of this has to survive the process.  The originals become garbage when the snapshot ends
  * or the process does.
  *
+ * Originals can grow as large as the state, even by locks and deletions, which a full disk doesn't
+ * forbid.  So the snapshot is dropped before they fill the disk, and its readers must begin again.
+ *
  * A row's first change is therefore written twice.  Holding back checkpoints instead would keep the
  * log from being trimmed.  Sending the file itself won't do, because no other replica may have its
  * votes.
@@ -23,10 +26,51 @@
 #include "lockd/store/internal.h"
 
 #include "paxos/base/hash.h"
+#include "paxos/base/min_max.h"
 
 #include <string.h>
 
 /* --------------------------------------------------------------- originals */
+
+enum {
+    ORIGINAL_EXTRA_BYTES = 80, /* The key, the checksum and the entry in the index. */
+    /* Always allowed, so that a quiet cell can be backed up from a nearly full disk. */
+    ORIGINALS_BYTES_MIN = 1024 * 1024,
+};
+
+void store_limit_originals(struct store *store)
+{
+    struct store_snapshot *s = &store->snapshot;
+    if (s->originals != 0) {
+        s->saved_bytes_max = max_of(s->saved_bytes + store_spare_bytes(store), ORIGINALS_BYTES_MIN);
+    }
+}
+
+/* Call for an original that was just saved.  False: reading failed. */
+static bool count_original(struct store *store, struct bytes key)
+{
+    struct store_snapshot *s = &store->snapshot;
+    sqlite3_stmt *stmt = store->stmt[STMT_ORIGINAL_SIZE];
+    store_bind_u64(store, STMT_ORIGINAL_SIZE, 1, s->originals);
+    store_bind_bytes(store, STMT_ORIGINAL_SIZE, 2, key);
+    if (sqlite3_step(stmt) != SQLITE_ROW) {
+        return false;
+    }
+    s->saved_bytes += store_column_u64(stmt, 0) + ORIGINAL_EXTRA_BYTES;
+    sqlite3_reset(stmt);
+    if (s->saved_bytes > s->saved_bytes_max) {
+        store->dropped_snapshot = !s->all_read;
+        store_snapshot_end(store);
+    }
+    return true;
+}
+
+bool store_dropped_snapshot(struct store *store)
+{
+    const bool dropped = store->dropped_snapshot;
+    store->dropped_snapshot = false;
+    return dropped;
+}
 
 bool store_save_original(struct store *store, struct bytes key)
 {
@@ -41,14 +85,15 @@ bool store_save_original(struct store *store, struct bytes key)
         return false;
     }
     if (sqlite3_changes(store->db) > 0) {
-        return true;
+        return count_original(store, key);
     }
     /* Either the row doesn't exist, which is recorded here, or its original is already saved.
      * In the second case this statement changes nothing. */
     store_bind_u64(store, STMT_ORIGINAL_NONE, 1, originals);
     store_bind_bytes(store, STMT_ORIGINAL_NONE, 2, key);
     store_bind_u64(store, STMT_ORIGINAL_NONE, 3, store_sum_missing(key));
-    return store_run(store, STMT_ORIGINAL_NONE);
+    return store_run(store, STMT_ORIGINAL_NONE) &&
+           (sqlite3_changes(store->db) == 0 || count_original(store, key));
 }
 
 /* --------------------------------------------------------------------- walk */

@@ -18,6 +18,7 @@
  */
 #include "lockd/store/internal.h"
 
+#include "paxos/base/min_max.h"
 #include "paxos/describe.h"
 
 #include <errno.h>
@@ -526,6 +527,15 @@ uint64_t store_free_bytes(struct store *store)
     sqlite3_reset(stmt);
     /* Free pages of the file are only of use while the WAL can still grow. */
     return disk < WAL_RESERVE_BYTES ? disk : disk + pages * STORE_PAGE;
+}
+
+/* A row needs space in the WAL and in the file, and may fill its pages only partly.  The file must
+ * also take what the WAL holds already.  Only the file can use free pages. */
+uint64_t store_spare_bytes(struct store *store)
+{
+    const uint64_t all = store_free_bytes(store), disk = store->disk_free_bytes;
+    const uint64_t kept = 2 * (uint64_t)WAL_RESERVE_BYTES + (uint64_t)store->wal_frames * WAL_FRAME;
+    return min_of((all - min_of(all, kept)) / 3, (disk - min_of(disk, WAL_RESERVE_BYTES)) / 2);
 }
 
 bool store_is_tight(const struct store *store)

@@ -299,6 +299,7 @@ static void check_space(struct store_writer *w)
     const uint64_t free_bytes = store_free_bytes(w->store);
     pthread_mutex_lock(&w->lock);
     w->report.free_bytes = free_bytes;
+    w->report.dropped_snapshot |= store_dropped_snapshot(w->store);
     w->report.tight = store_is_tight(w->store);
     pthread_mutex_unlock(&w->lock);
     w->wake(w->context);
@@ -525,6 +526,7 @@ void writer_poll(struct store_writer *w, struct writer_report *ret_report)
     *ret_report = w->report;
     w->report.reads = NULL;
     w->report.scrub.found = false;
+    w->report.dropped_snapshot = false;
     w->reads_last = &w->report.reads;
     pthread_mutex_unlock(&w->lock);
 }

@@ -94,6 +94,7 @@ struct writer_report {
     struct store_scrub scrub;
 
     uint64_t free_bytes;     /* That the store can still use; UINT64_MAX: not yet known. */
+    bool dropped_snapshot;   /* Since the last poll; see store_dropped_snapshot(). */
     bool tight;              /* See store_is_tight(). */
     uint64_t commits;        /* Transactions, including sets. */
     uint64_t batches;        /* Batches in these transactions. */

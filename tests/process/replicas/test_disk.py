@@ -12,7 +12,8 @@ from harness import znodes
 from harness import zookeeper as zk
 from harness.cell import FIRM, STEADY, Cell
 from harness.disk import faulty, fill, mount_small, unmount
-from harness.protection import USER
+from harness.outcome import ok
+from harness.protection import ADMIN, USER
 from harness.rpc import RpcError
 from harness.sessions import Session
 from harness.tap import Skip, case, main, note, wait_for
@@ -296,6 +297,64 @@ def _():
             client.call("node.put", name=f"{NAME}{number % 40}", content=f"{number:05}" * 50000)
         size = (cell.master().folder / "store.db-wal").stat().st_size
         assert size < 7 << 20, size
+
+
+@contextlib.contextmanager
+def one_small_disk():
+    with small_disks(count=1, disk_reserve_mib=0) as cell, \
+            cell.master().connect(principal=ADMIN) as connection:
+        yield cell, connection
+
+
+def next_piece(connection, piece):
+    connection.request("cell.backup", slot=piece["slot"], at=piece["next"])
+    return connection.answer()
+
+
+def snapshot_of_large_files(cell, connection, leave_mib):
+    """Stores 40 MB and fills the disk.  Returns the files' names and a snapshot's first piece."""
+    names = [f"{NAME}{number}" for number in range(160)]
+    for name in names:
+        connection.call("node.put", name=name, content="x" * 250000)
+    wait_for_checkpoint(connection)
+    fill(cell.master().folder, leave_mib)
+    return names, connection.call("cell.backup", max_level=connection.call("cell.status")["level"])
+
+
+def wait_for_checkpoint(connection):
+    slot = connection.call("cell.status")["slot_chosen"]
+    wait_for("the checkpoint", lambda: connection.call("cell.status")["slot_tables"] >= slot)
+
+
+def change_during_snapshot(method, leave_mib):
+    with one_small_disk() as (cell, connection):
+        names, piece = snapshot_of_large_files(cell, connection, leave_mib)
+        session = connection.call("session.open", lease_ms=60000)["session"]
+        for number, name in enumerate(names, 1):
+            connection.call(method, name=name, session=session, request=number)
+        wait_for_checkpoint(connection)
+        wait_for("the warning", lambda: "snapshot.dropped" in cell.master().log())
+        assert next_piece(connection, piece)["error"]["data"]["code"] == "unavailable"
+        ok(cell.root("backup", cell.folder / "backup"))
+
+
+@case("locks on large files end a snapshot before it fills the disk", seconds=120)
+def _():
+    change_during_snapshot("lock.acquire", leave_mib=24)
+
+
+@case("deletions of large files end a snapshot before it fills the disk", seconds=120)
+def _():
+    change_during_snapshot("node.delete", leave_mib=20)
+
+
+@case("a few changes don't end a snapshot, even on a nearly full disk", seconds=120)
+def _():
+    with one_small_disk() as (cell, connection):
+        names, piece = snapshot_of_large_files(cell, connection, leave_mib=12)
+        connection.call("node.delete", name=names[-1])
+        wait_for_checkpoint(connection)
+        assert "result" in next_piece(connection, piece)
 
 
 main()
