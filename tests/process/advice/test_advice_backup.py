@@ -178,6 +178,20 @@ def _() -> None:
         saves(cell, text, "later")
 
 
+@case("a backup gives up if the replica keeps dropping its snapshots, and can be repeated")
+def _() -> None:
+    with Cell(1) as cell, Rewriter(cell.start()) as proxy, cell.client() as client:
+        for number in range(3):  # So that a snapshot has several pieces.
+            client.call("node.put", name=f"/ls/local/f{number}", content="x" * 250000)
+        ok(cell.admin("credential", "create", "--file", cell.folder / "operator", ADMIN))
+        text = f"lockctl --endpoints {proxy.address} --credential operator backup f"
+        proxy.rule = (rb'"slot":\d+', b'"slot":999999')  # The replica has no such snapshot.
+        told(fails(UNAVAILABLE, obey(text, cell)), "free some space on their disks, and try again")
+        assert not (cell.folder / "f").exists()
+        proxy.rule = Rewriter.rule
+        saves(cell, text, "f")
+
+
 @case("a refusal shows its cause, even if another replica is down")
 def _() -> None:
     with Cell(**FIRM) as cell, Authority() as stranger:

@@ -26,6 +26,7 @@ enum {
     PAUSE_MS = 200,
     PROGRESS_MS = 500, /* Between two progress messages. */
     FAILURES_MAX = 5,  /* Failures in a row until lockctl tries another replica. */
+    LOSSES_MAX = 10,   /* Unfinished snapshots until the backup fails. */
     LAG_MS = 3000,     /* How long to wait for a replica's tables to catch up with the
                         * acknowledged writes.  They take about a second. */
     CONFIRM_MS = 5000, /* How long to wait for a master's confirmation; outlasts an election. */
@@ -42,6 +43,7 @@ struct backup {
     size_t source;             /* The endpoint in use; CELL_ENDPOINTS_MAX: none. */
     uint32_t tried;            /* The endpoints tried since the last piece came, a bit each. */
     unsigned failures;         /* In a row. */
+    unsigned losses;           /* Snapshots that ended after some of their pieces. */
     bool denied;               /* By an endpoint; at another, this client may have the right. */
     bool refused;              /* `why` is a refusal, as of a certificate. */
     bool omits_level;          /* The source has refused `max_level`: it is older than 0.4.0. */
@@ -365,6 +367,9 @@ static enum step fetch(struct backup *b)
             continue;
         }
         print_verbose(b->ctl, /* name= */ NULL, "%s", b->why);
+        if (step == GONE && b->transfer.facts.slot != 0 && ++b->losses == LOSSES_MAX) {
+            return GONE;
+        }
         if (step == GONE || step == DENIED) {
             b->source = CELL_ENDPOINTS_MAX;
         }
@@ -406,6 +411,13 @@ enum exit_code backup_fetch(struct master *m, struct backup_file *file,
             "no master is serving, or the replica is cut off from it, so a backup might lack the "
             "newest writes; no backup was written; see `lockctl health`");
         return EXIT_AGAIN;
+    }
+    if (b.losses == LOSSES_MAX) {
+        print_error(b.ctl, /* name= */ NULL,
+                    "%u snapshots ended unfinished (%s); no backup was written; if the replicas "
+                    "log snapshot.dropped, free some space on their disks, and try again",
+                    b.losses, b.why);
+        return EXIT_UNAVAILABLE;
     }
     if (step == GONE) {
         print_error(b.ctl, /* name= */ NULL, "%s; %s%s",
