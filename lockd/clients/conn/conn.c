@@ -525,11 +525,12 @@ bool conns_resume(struct conns *all)
             continue;
         }
         any = true;
-        const bool deferred = c->deferred;
+        /* A mark may outlast the deferral.  If its client is idle, only this read removes it. */
+        const bool must_read = c->deferred || c->marked;
         const uint32_t before = all->taken;
         unhold(c);
         conn_handle_held(c, conns_read_at(all));
-        if ((deferred || conn_tls_is_over(c)) && !c->held && c->state == CONN_OPEN) {
+        if ((must_read || conn_tls_is_over(c)) && !c->held && c->state == CONN_OPEN) {
             conn_read(c);
         }
         if (!c->held && (c->state == CONN_OPEN || c->state == CONN_LINGERING)) {

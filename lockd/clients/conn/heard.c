@@ -36,7 +36,7 @@ static void mark_deferred(struct conns *all)
         return;
     }
     LIST_FOR_EACH(c, &all->held, struct conn, held_at) {
-        if (c->deferred) {
+        if (c->deferred && c->state == CONN_OPEN) {
             c->marked = true;
             c->mark_left = CONN_MARK_REQUESTS;
             all->marked_count++;

@@ -466,6 +466,28 @@ static void slow_requests_do_not_stop_what_is_heard(void **state)
     }
 }
 
+/* A deferred connection must wait after its last request, may continue by the next turn, and then
+ * stays idle.  No session would expire while it still counted as having input. */
+static void a_brief_wait_does_not_stop_what_is_heard(void **state)
+{
+    struct world *w = *state;
+    enum { LINES = CONN_SHARE + 1 };
+    w->config.requests_max = LINES;
+    stop_clock(w, 0);
+    ask(w->fd[0], LINES);
+    uint64_t heard_ms = 0;
+    for (unsigned turn = 0; turn < 10; turn++) {
+        conns_polling(w->conns, ++stopped_ms);
+        read_clients(w);
+        conns_resume(w->conns);
+        heard_ms = conns_heard_ms(w->conns);
+        conns_flush(w->conns);
+        w->config.requests_max += w->requests == LINES; /* Makes room, as a reply would. */
+    }
+    assert_int_equal(w->requests, LINES);
+    assert_int_equal(heard_ms, stopped_ms);
+}
+
 /* Connects another client, whose end is `ret_fd`.  True: it was accepted. */
 static bool connect_client(struct world *w, sa_family_t family, int *ret_fd)
 {
@@ -639,6 +661,7 @@ int main(void)
         IN_A_WORLD(only_readable_connections_are_behind),
         IN_A_WORLD(a_turn_takes_a_share_of_each_connection),
         IN_A_WORLD(a_flood_does_not_stop_what_is_heard),
+        IN_A_WORLD(a_brief_wait_does_not_stop_what_is_heard),
         IN_A_WORLD(slow_requests_do_not_stop_what_is_heard),
         IN_A_WORLD(two_polls_cause_one_read),
         IN_A_WORLD(turns_are_short_for_those_that_send_few),
