@@ -197,7 +197,9 @@ class Crowd:
             client.wait(lambda: client.replies)  # Mostly it has a session then.
             while methods and client.connection is not None:
                 for method in methods[:6]:
-                    client.send(*client.requests.next(method))
+                    # Two statuses with many warnings would exceed the least output_max_bytes.
+                    if method != "cell.status":
+                        client.send(*client.requests.next(method))
                 status = client.status()
                 if client.standing < USER and not client.cell.in_group:
                     client.wait(lambda: not client.outstanding)
