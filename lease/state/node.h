@@ -35,7 +35,6 @@ enum node_lifetime {
 /* A file or directory. */
 struct node {
     struct record record;     /* `key.id` is its instance here; see node_instance(). */
-    struct tree_link by_name; /* In the parent's `children`. */
     struct node *parent;      /* NULL: the root. */
     struct acls *acls;        /* Never NULL while the node is in the tree. */
     uint64_t content_generation;
@@ -51,6 +50,9 @@ struct node {
     uint64_t bytes_below;   /* The content of all nodes below a directory; see quota.h. */
     uint32_t nodes_below;
     uint32_t content_size;
+    /* In the parent's `children`.  Beside the name, so that a search usually loads one cache line
+     * for each node that it passes. */
+    struct tree_link by_name;
     uint32_t children_count;
     uint8_t kind;
     bool ephemeral : 1;
