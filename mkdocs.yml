@@ -56,6 +56,7 @@ nav:
       - reference/guarantees-operations.md
       - reference/limits.md
       - reference/performance.md
+      - reference/performance-groups.md
       - reference/metrics.md
       - Comparison: reference/comparison.md
       - reference/glossary.md
