@@ -108,6 +108,9 @@ enum paxos_drop service_receive(struct service *s, uint64_t now_ms,
                                 const struct paxos_message *message)
 {
     service_set_time(s, now_ms);
+    if (message->type == PAXOS_MSG_PART && !snapshots_accepted(s)) {
+        return PAXOS_DROP_NO_ROOM;
+    }
     return service_step(
         s, &(struct paxos_event){.type = PAXOS_RECEIVE, .now_ms = now_ms, .message = message});
 }

@@ -536,6 +536,9 @@ void service_set_free(struct service *s, enum paxos_shortage of, uint64_t free_b
 /* Keeps checkpoints small, as a shortage does, but refuses nothing. */
 void service_set_tight_disk(struct service *s, bool tight);
 
+/* The disk has had no room for a snapshot.  The replica accepts no piece of one for a while. */
+void service_snapshot_dropped(struct service *s, uint64_t now_ms);
+
 /* Begins a clean shutdown: refuses new requests, completes those that are under way and
  * hands the mastership over.  The shutdown is complete when service_idle() returns true. */
 void service_hand_over(struct service *s, uint64_t now_ms);

@@ -130,6 +130,7 @@ void loop_take_report(struct loop *l)
         service_set_tight_disk(l->service, report->tight);
     }
     if (report->dropped_snapshot) {
+        service_snapshot_dropped(l->service, now_ms);
         trace_event(TRACE_WARN, "snapshot.dropped",
                     trace_text("reason", "the disk is nearly full"),
                     trace_text("consequence", "a backup or a replica's catch-up begins again, "

@@ -164,6 +164,7 @@ struct store_receiving {
     uint64_t slot;
     struct paxos_cursor next;
     uint64_t rows;
+    uint64_t bytes;
     uint64_t total;
 };
 
@@ -335,6 +336,9 @@ bool store_has_room(struct store *store);
 /* How many bytes of optional rows one transaction may add, without taking the space that the
  * replica needs to keep running. */
 uint64_t store_spare_bytes(struct store *store);
+
+/* Can a piece of a snapshot be written into free pages, or into space that the WAL doesn't need? */
+bool store_may_grow(struct store *store);
 
 /* Makes SQLite's cache large, for checkpoints with many rows, or small again. */
 void store_size_cache(struct store *store, bool large);

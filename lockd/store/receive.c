@@ -7,6 +7,8 @@
  * the same transaction everything that must match it.  So after a crash the store has the old
  * state or the new one.  Half a snapshot is just garbage: a copy that isn't in use.
  * store_delete_garbage() deletes such copies a little at a time.
+ *
+ * A snapshot that doesn't fit is dropped.  The replica then keeps its old state, and tries later.
  */
 #include "lockd/store/internal.h"
 
@@ -15,7 +17,15 @@
 #include <string.h>
 
 /* Limits of one deletion of garbage. */
-enum { DELETE_ROWS_MAX = 1000, DELETE_BYTES_MAX = 1024 * 1024 };
+enum {
+    DELETE_BYTES_MAX = 1024 * 1024,
+    DELETE_ROWS_MAX = 1000,
+    DELETE_ROWS_RECEIVING = 8000, /* More than a piece has, so that its rows reuse the space. */
+};
+
+/* So much of a snapshot is always accepted, so that a small state can replace a damaged one on a
+ * nearly full disk. */
+enum { RECEIVED_BYTES_MIN = 8 * 1024 * 1024 };
 
 /* ------------------------------------------------------------------- pieces */
 
@@ -65,6 +75,7 @@ static bool add_rows(struct store *store, const struct paxos_part *part)
     }
     in->next = part->next;
     in->total += part->checksum;
+    in->bytes += part->data.size;
     return true;
 }
 
@@ -106,6 +117,10 @@ bool store_receive(struct store *store, const struct paxos_part *part)
     }
     if (!is_good(&store->receiving, part)) {
         discard_pieces(store);
+    } else if (part->next.size != 0 && store->receiving.bytes > RECEIVED_BYTES_MIN &&
+               !store_may_grow(store)) {
+        discard_pieces(store);
+        store->dropped_snapshot = true;
     } else if (!add_rows(store, part)) {
         return false;
     }
@@ -150,9 +165,10 @@ static bool find_last_key(struct store *store, uint64_t copy, struct bytes *ret_
 {
     sqlite3_stmt *stmt = store->stmt[STMT_COPY_SIZES];
     store_bind_u64(store, STMT_COPY_SIZES, 1, copy);
+    const uint32_t rows_max = store->receiving.copy != 0 ? DELETE_ROWS_RECEIVING : DELETE_ROWS_MAX;
     uint64_t bytes = 0;
     int step = SQLITE_ROW;
-    for (uint32_t rows = 0; rows < DELETE_ROWS_MAX && bytes < DELETE_BYTES_MAX; rows++) {
+    for (uint32_t rows = 0; rows < rows_max && bytes < DELETE_BYTES_MAX; rows++) {
         step = sqlite3_step(stmt);
         if (step != SQLITE_ROW) {
             break;

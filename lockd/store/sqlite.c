@@ -480,7 +480,10 @@ enum store_rc store_maintain(struct store *store, bool idle)
     if (idle) {
         store_size_cache(store, /* large= */ false);
     }
-    const bool due = store->has_garbage && (idle || ++store->passes % GARBAGE_EVERY == 0);
+    /* A snapshot that begins again must reuse the space of the abandoned one. */
+    const bool receiving = store->receiving.copy != 0;
+    const bool due =
+        store->has_garbage && (idle || receiving || ++store->passes % GARBAGE_EVERY == 0);
     if (due && store_watch_length(store) != STORE_OK) {
         return STORE_IO;
     }
@@ -491,8 +494,7 @@ enum store_rc store_maintain(struct store *store, bool idle)
     }
     const uint64_t bytes = (uint64_t)store->wal_frames * WAL_FRAME;
     /* A snapshot's pages are written only once, so a large WAL would just make larger bursts. */
-    const bool small = idle || store->receiving.copy != 0;
-    if (bytes <= (small ? WAL_IDLE_BYTES : WAL_BUSY_BYTES)) {
+    if (bytes <= (idle || receiving ? WAL_IDLE_BYTES : WAL_BUSY_BYTES)) {
         return STORE_OK;
     }
     return store_restart_wal(store, /* truncate= */ false) == STORE_OK ? STORE_OK : STORE_IO;
@@ -511,6 +513,14 @@ enum store_rc store_settle(struct store *store)
     return store_has_room(store) ? store_restart_wal(store, /* truncate= */ true) : STORE_OK;
 }
 
+static uint64_t free_page_bytes(struct store *store)
+{
+    sqlite3_stmt *stmt = store->stmt[STMT_FREELIST];
+    const uint64_t pages = sqlite3_step(stmt) == SQLITE_ROW ? store_column_u64(stmt, 0) : 0;
+    sqlite3_reset(stmt);
+    return pages * STORE_PAGE;
+}
+
 uint64_t store_free_bytes(struct store *store)
 {
     struct statvfs fs;
@@ -519,14 +529,14 @@ uint64_t store_free_bytes(struct store *store)
     }
     const uint64_t disk = (uint64_t)fs.f_bavail * fs.f_frsize;
     store->disk_free_bytes = disk;
-    sqlite3_stmt *stmt = store->stmt[STMT_FREELIST];
-    uint64_t pages = 0;
-    if (sqlite3_step(stmt) == SQLITE_ROW) {
-        pages = store_column_u64(stmt, 0);
-    }
-    sqlite3_reset(stmt);
     /* Free pages of the file are only of use while the WAL can still grow. */
-    return disk < WAL_RESERVE_BYTES ? disk : disk + pages * STORE_PAGE;
+    return disk < WAL_RESERVE_BYTES ? disk : disk + free_page_bytes(store);
+}
+
+bool store_may_grow(struct store *store)
+{
+    return free_page_bytes(store) >= WAL_IDLE_BYTES ||
+           store_free_bytes(store) >= WAL_RESERVE_BYTES + WAL_BUSY_BYTES + WAL_IDLE_BYTES;
 }
 
 /* A row needs space in the WAL and in the file, and may fill its pages only partly.  The file must

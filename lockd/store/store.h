@@ -297,7 +297,7 @@ enum store_rc store_part(struct store *store, const struct paxos_part_wanted *wa
 void store_snapshot_end(struct store *store);
 bool store_snapshot_open(const struct store *store);
 
-/* Has a lack of disk space ended an unfinished snapshot since the last call? */
+/* Has a lack of disk space ended an unfinished snapshot, sent or received, since the last call? */
 bool store_dropped_snapshot(struct store *store);
 
 /* Checks a part of the store for damage, and starts over after the last one.  It takes about as

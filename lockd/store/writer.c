@@ -171,6 +171,7 @@ static void commit(struct store_writer *w,
         set_failed(w, store_error(w->store));
     } else {
         w->report.commits++;
+        w->report.dropped_snapshot |= store_dropped_snapshot(w->store);
         w->report.batches += count;
         if (w->batches[0].set == NULL) {
             histogram_add(&w->report.log_commits, took_us);
@@ -299,7 +300,6 @@ static void check_space(struct store_writer *w)
     const uint64_t free_bytes = store_free_bytes(w->store);
     pthread_mutex_lock(&w->lock);
     w->report.free_bytes = free_bytes;
-    w->report.dropped_snapshot |= store_dropped_snapshot(w->store);
     w->report.tight = store_is_tight(w->store);
     pthread_mutex_unlock(&w->lock);
     w->wake(w->context);

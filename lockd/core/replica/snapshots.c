@@ -7,8 +7,9 @@
  * backup from any replica.  If it can't load the cell's level, it receives a wrapper.
  *
  * When a peer has received a snapshot, the log after it must still exist here.  Otherwise the
- * peer would need another snapshot, again and again.  Some log is also retained for members
- * that were down for a while.  Its size is limited, because some members never come back.
+ * peer would need another snapshot, again and again.  That is still better than a full disk here.
+ * Some log is also retained for members that were down for a while.  Its size is limited, because
+ * some members never come back.
  */
 #include "lockd/core/replica/snapshots.h"
 
@@ -20,12 +21,16 @@
 #include "lockd/core/replica/tables.h"
 #include "lockd/core/replica/wrapped.h"
 
+#include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
 enum {
     TAIL_MARKS = 16,      /* Parts into which the retained log is divided. */
     TAIL_HOLD_MS = 60000, /* How long the log after a snapshot is retained once a piece was
                            * read for a peer. */
+    HOLD_FREE_MIB = 128,  /* That log must leave this much disk space, which is measured only
+                           * once a second. */
+    NO_ROOM_MS = 10000,   /* Pause after a dropped snapshot.  Paxos gives that one up meanwhile. */
     BACKUPS_MAX = 4,      /* Snapshot pieces read for backups at a time. */
     LOG_ROW_BYTES = 100,  /* Size of a log row without its data. */
     PARTS_MAX = BACKUPS_MAX + 2 * PAXOS_MEMBERS_MAX, /* Pieces requested in one turn. */
@@ -64,6 +69,7 @@ struct snapshots {
     bool old_builds;                      /* See service_set_old_builds(). */
     struct service_part parts[PARTS_MAX]; /* To be read after this turn. */
     uint32_t parts_count;
+    uint64_t accepted_from_ms; /* See service_snapshot_dropped(). */
 };
 
 /* -------------------------------------------------------------------- the log */
@@ -79,6 +85,13 @@ void tail_grew(struct service *s, paxos_slot slot, size_t bytes)
     }
 }
 
+static bool holds_log(const struct service *s)
+{
+    const bool has_room = (s->shortages & PAXOS_DISK_LOW) == 0 &&
+                          (s->free_disk == 0 || s->free_disk >> 20 >= HOLD_FREE_MIB);
+    return has_room && s->now_ms < s->snapshots->tail.hold_until_ms;
+}
+
 /* The log is trimmed up to what all members have on disk, or up to what exceeds the size limit.
  */
 paxos_slot tail_trim(const struct service *s, paxos_slot durable_everywhere)
@@ -91,7 +104,7 @@ paxos_slot tail_trim(const struct service *s, paxos_slot durable_everywhere)
     const paxos_slot applied = lease_position(s->state).slot;
     const paxos_slot spared = applied > PAXOS_WINDOW ? applied - PAXOS_WINDOW : 0;
     trim = trim < spared ? trim : spared;
-    return s->now_ms < tail->hold_until_ms && trim > tail->hold_from ? tail->hold_from : trim;
+    return holds_log(s) ? min_of(trim, max_of(tail->hold_from, durable_everywhere)) : trim;
 }
 
 /* A replica that fetches one snapshot after another must not hold the first one's log forever. */
@@ -103,6 +116,18 @@ static void hold_log(struct service *s, paxos_slot from)
         tail->hold_from_until_ms = s->now_ms + TAIL_HOLD_MS;
     }
     tail->hold_until_ms = s->now_ms + TAIL_HOLD_MS;
+}
+
+/* ------------------------------------------------------------------ from peers */
+
+void service_snapshot_dropped(struct service *s, uint64_t now_ms)
+{
+    s->snapshots->accepted_from_ms = now_ms + NO_ROOM_MS;
+}
+
+bool snapshots_accepted(const struct service *s)
+{
+    return s->now_ms >= s->snapshots->accepted_from_ms;
 }
 
 /* ------------------------------------------------------------------- for peers */

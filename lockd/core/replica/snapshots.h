@@ -14,6 +14,9 @@ void tail_grew(struct service *s, paxos_slot slot, size_t bytes);
  * `durable_everywhere`. */
 paxos_slot tail_trim(const struct service *s, paxos_slot durable_everywhere);
 
+/* See service_snapshot_dropped(). */
+bool snapshots_accepted(const struct service *s);
+
 /* Requests the pieces that paxos needs for peers. */
 void pieces_for_peers(struct service *s, const struct paxos_ready *ready);
 void backup_request(struct service *s, const struct wire_request *request);

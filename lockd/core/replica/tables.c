@@ -349,7 +349,7 @@ void service_set_durable(struct service *s, uint64_t applied_slot)
     if (s->paxos != NULL) {
         paxos_mark_stored(s->paxos, applied_slot);
     }
-    if (all->copy.set.trim > 0) {
+    if (all->copy.set.trim > 0 && all->copy.set.trim >= all->log_first) {
         all->log_first = all->copy.set.trim + 1;
     }
 }

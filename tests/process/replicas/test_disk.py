@@ -357,4 +357,25 @@ def _():
         assert "result" in next_piece(connection, piece)
 
 
+@case("a replica without room for a snapshot keeps running, and catches up later", seconds=180)
+def _():
+    with Cell(**FIRM, disk_reserve_mib=0) as cell, contextlib.ExitStack() as stack:
+        small = cell.replicas[2]
+        mount_small(small.folder)
+        stack.callback(unmount, small.folder)
+        cell.start()
+        small.terminate()
+        with cell.client() as client:
+            for number in range(360):  # More than the log keeps, for a state of 40 MB.
+                client.call("node.put", name=f"{NAME}{number % 160}", content="x" * 250000)
+        wait_for("a trimmed log", lambda: all(
+            one.status()["log_first"] > 50 for one in cell.replicas[:2]))
+        fill(small.folder, leave_mib=36)
+        small.start(wait=False)
+        wait_for("the warning", lambda: "snapshot.dropped" in small.log())
+        (small.folder / "core").unlink()
+        cell.wait_caught_up(small, 60)
+        assert small.log().count("installed a snapshot") == 1
+
+
 main()

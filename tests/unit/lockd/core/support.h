@@ -121,6 +121,7 @@ struct cell {
     uint64_t history_bytes;
     const struct lease_limits *limits; /* NULL: the defaults. */
     uint64_t bytes_max;
+    uint64_t log_bytes;
     uint32_t value_max;
     uint64_t seed;        /* Cells with different seeds get different ids. */
     uint8_t report[4096]; /* The last one that answered an order or a query. */
@@ -329,6 +330,7 @@ static void replica_start(struct cell *cell, uint32_t index)
         .cell = "test",
         .queue_commands_max = cell->commands_max,
         .queue_bytes_max = cell->bytes_max,
+        .log_bytes = cell->log_bytes,
         .reads_max = cell->reads_max,
         .watches_max = cell->watches_max,
         .cache_lease_ms = cell->cache_lease_ms,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * When a checkpoint is due, and what remains of it in memory.
+ * When a checkpoint is due, what remains of it in memory, and how much of the log it trims.
  */
 #include "tests/unit/lockd/core/requests.h"
 
@@ -13,6 +13,7 @@ struct scene {
     uint64_t tag;
     uint64_t checkpoints, most_bytes, most_rows;
     uint64_t last_ms[CELL_MAX];
+    paxos_slot trim[CELL_MAX];
 };
 
 static void look(void *context, uint32_t index, const struct service_output *output)
@@ -30,6 +31,7 @@ static void look(void *context, uint32_t index, const struct service_output *out
     s->most_bytes = bytes > s->most_bytes ? bytes : s->most_bytes;
     s->most_rows = set->rows_count > s->most_rows ? set->rows_count : s->most_rows;
     s->last_ms[index] = s->cell->now_ms;
+    s->trim[index] = set->trim;
 }
 
 /* Waits until all changes are in the tables. */
@@ -44,6 +46,7 @@ static void start(struct scene *s, uint32_t replicas, uint32_t turn_work)
     *s = (struct scene){.cell = cell_new(replicas)};
     s->cell->turn_work = turn_work;
     s->cell->bytes_max = s->cell->value_max = MIB;
+    s->cell->log_bytes = MIB;
     s->cell->unchecked = true;
     s->cell->look = look;
     s->cell->look_context = s;
@@ -174,6 +177,37 @@ static void followers_write_at_different_times(void **state)
     cell_free(s.cell);
 }
 
+/* Lets the master read a piece for a follower, which may then be down while the log outgrows its
+ * limit.  Returns whether the master has kept the log after that snapshot. */
+static bool keeps_log_for_snapshot(bool is_down, uint64_t free_mib, unsigned shortages)
+{
+    struct scene s;
+    start(&s, 3, SERVICE_TURN_WORK);
+    const uint32_t follower = (s.master + 1) % 3;
+    struct service *master = s.cell->replica[s.master].s;
+    if (is_down) {
+        replica_stop(&s.cell->replica[follower]);
+    }
+    const struct paxos_part_wanted wanted = {.peer = 9}; /* No member gets the piece. */
+    const struct paxos_part part = {.slot = lease_position(service_state(master)).slot};
+    service_part_read(master, s.cell->now_ms, &wanted, /* tag= */ 0, &part);
+    put_files(&s, 2 * PAXOS_WINDOW, LARGE);
+    service_set_free(master, PAXOS_DISK_LOW, free_mib * MIB);
+    service_set_shortages(master, shortages);
+    rest(&s);
+    cell_free(s.cell);
+    return s.trim[s.master] <= part.slot;
+}
+
+static void the_log_after_a_snapshot_is_kept_while_it_is_needed_and_fits(void **state)
+{
+    (void)state;
+    assert_true(keeps_log_for_snapshot(/* is_down= */ true, 1000, /* shortages= */ 0));
+    assert_false(keeps_log_for_snapshot(/* is_down= */ false, 1000, /* shortages= */ 0));
+    assert_false(keeps_log_for_snapshot(/* is_down= */ true, 100, /* shortages= */ 0));
+    assert_false(keeps_log_for_snapshot(/* is_down= */ true, 1000, PAXOS_DISK_LOW));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -184,6 +218,7 @@ int main(void)
         cmocka_unit_test(the_number_of_updates_is_limited),
         cmocka_unit_test(an_idle_replica_keeps_no_copy),
         cmocka_unit_test(followers_write_at_different_times),
+        cmocka_unit_test(the_log_after_a_snapshot_is_kept_while_it_is_needed_and_fits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include <cmocka.h>
 
@@ -433,6 +434,56 @@ static void read_snapshot(struct receiver *r, struct model *model)
     store_close(store);
 }
 
+/* Writes the first pieces of a snapshot as the writer does.  Returns the size of the file. */
+static off_t receive_unfinished(struct store *store, uint32_t rows_each, uint32_t value_size)
+{
+    static uint8_t data[PAXOS_PART_BYTES], value[PAXOS_PART_BYTES];
+    struct paxos_part part = {.slot = 10};
+    for (uint32_t piece = 0; piece < 24; piece++) {
+        struct writer w = writer_over(data, sizeof data);
+        part.at = part.next;
+        for (uint32_t row = 0; row < rows_each; row++) {
+            part.next = (struct paxos_cursor){
+                .size = 3, .bytes = {(uint8_t)piece, (uint8_t)(row >> 8), (uint8_t)row}};
+            write_u8(&w, 3);
+            write_raw(&w, part.next.bytes, 3);
+            write_u32(&w, value_size);
+            write_raw(&w, value, value_size);
+        }
+        assert_false(w.failed);
+        part.data = bytes_of(data, w.size);
+        part.checksum = hash64(data, w.size);
+        write_part(store, &part);
+        assert_int_equal(store_maintain(store, /* idle= */ false), STORE_OK);
+    }
+    assert_int_equal(store_settle(store), STORE_OK);
+    char path[SCENE_PATH + 16];
+    struct stat file;
+    snprintf(path, sizeof path, "%s/store.db", other_dir);
+    assert_int_equal(stat(path, &file), 0);
+    return file.st_size;
+}
+
+static void check_reuse(uint32_t rows_each, uint32_t value_size)
+{
+    struct store *store = scene_open(other_dir);
+    const off_t once = receive_unfinished(store, rows_each, value_size);
+    assert_in_range(receive_unfinished(store, rows_each, value_size), 0, once + once / 8);
+    store_close(store);
+}
+
+static void large_rows_reuse_the_space_of_an_abandoned_snapshot(void **state)
+{
+    (void)state;
+    check_reuse(/* rows_each= */ 1, /* value_size= */ 250000);
+}
+
+static void small_rows_reuse_the_space_of_an_abandoned_snapshot(void **state)
+{
+    (void)state;
+    check_reuse(/* rows_each= */ 3000, /* value_size= */ 70);
+}
+
 static void a_snapshot_becomes_the_state(void **state)
 {
     (void)state;
@@ -615,6 +666,8 @@ int main(void)
         TEST(an_unavailable_piece_has_slot_0),
         TEST(damage_ends_a_snapshot_and_is_reported),
         TEST(a_snapshot_becomes_the_state),
+        TEST(large_rows_reuse_the_space_of_an_abandoned_snapshot),
+        TEST(small_rows_reuse_the_space_of_an_abandoned_snapshot),
         TEST(a_bad_snapshot_changes_nothing),
         TEST(a_level_too_high_is_refused_in_the_file_and_the_wal),
     };
