@@ -450,11 +450,16 @@ static void three_replicas(void **state)
 static void repeated_snapshots_do_not_hold_the_log_forever(void **state)
 {
     (void)state;
-    struct cell *cell = cell_start(1);
+    struct cell *cell = cell_new(3);
+    cell->log_bytes = 1000;
+    for (uint32_t i = 0; i < 3; i++) {
+        replica_start(cell, i);
+    }
     const uint32_t m = await_master(cell);
+    replica_stop(&cell->replica[(m + 1) % 3]); /* Log that all members have is never held. */
     uint64_t tag = 1;
     for (paxos_slot slot = 10; slot <= 12; slot++) { /* A snapshot holds the log for 60 s. */
-        service_part_read(cell->replica[m].s, cell->now_ms, &(struct paxos_part_wanted){.peer = 2},
+        service_part_read(cell->replica[m].s, cell->now_ms, &(struct paxos_part_wanted){.peer = 9},
                           /* tag= */ 0, &(struct paxos_part){.slot = slot});
         for (uint32_t i = 0; i < 2 * PAXOS_WINDOW; i++) {
             ask(cell, m, OP_NODE_PUT, 1, tag++, "/ls/test/f", "x");
