@@ -11,6 +11,8 @@ from harness.tap import case, main, wait_for
 FILES = 200
 SIZE = 250000
 STATE_KIB = FILES * SIZE // 1024
+# The largest copy of changed rows, SQLite's large cache, and 1 MiB for the rest.
+CHECKPOINT_KIB_MAX = (16 + 8 + 1) * 1024
 SETTINGS = {"plain": True, "master_lease_ms": 5000, "disk_stall_ms": 60000}
 META_APPLIED = 5
 
@@ -36,7 +38,7 @@ def _():
             wait_for("the checkpoint",
                      lambda: connection.call("cell.status")["slot_tables"] >= filled)
             before = replica.peak_rss_kib()
-            replica.pause()  # So that one entry has them all.
+            replica.pause()  # So that one entry has all or most of them.
             for number in range(FILES):
                 connection.request("lock.acquire", name=f"/ls/local/f{number}", session=session,
                                    request=number + 1)
@@ -44,7 +46,7 @@ def _():
             assert all("result" in connection.answer() for _ in range(FILES))
             connection.call("node.put", name="/ls/local/after", content="x")
         grown = replica.peak_rss_kib() - before
-        assert SANITIZED or grown < STATE_KIB // 3, grown
+        assert SANITIZED or grown < CHECKPOINT_KIB_MAX, grown
         assert replica.terminate() == 0
         replica.start()
         with cell.client() as client:
