@@ -43,6 +43,7 @@ struct store_writer {
     struct store_batch *batches; /* Only used by the thread: those of one transaction. */
     uint64_t part_us;            /* Only used by the thread: when a snapshot was last read. */
     uint64_t scrubbed_us;        /* Only used by the thread: when a round ended; 0: never. */
+    uint64_t unchecked_bytes;    /* Only used by the thread: written since check_space(). */
 
     pthread_mutex_t lock; /* Protects all fields below. */
     pthread_cond_t work;
@@ -182,6 +183,7 @@ static void commit(struct store_writer *w,
         const struct job *job = LIST_ELEMENT(at, struct job, link);
         w->jobs_count--;
         w->report.queued_bytes -= job->bytes;
+        w->unchecked_bytes += job->bytes;
         if (rc == STORE_OK) {
             report_written(w, job);
         }
@@ -298,7 +300,9 @@ static void maintain(struct store_writer *w, bool idle)
 static void check_space(struct store_writer *w)
 {
     const uint64_t free_bytes = store_free_bytes(w->store);
+    w->unchecked_bytes = 0;
     pthread_mutex_lock(&w->lock);
+    w->report.space_checks++;
     w->report.free_bytes = free_bytes;
     w->report.tight = store_is_tight(w->store);
     pthread_mutex_unlock(&w->lock);
@@ -393,6 +397,8 @@ static void *run(void *argument)
             check_space(w);
             checked_us = now_us();
             scrub_left = scrub_is_due(w) ? WRITER_SCRUB_ROWS : 0;
+        } else if (w->unchecked_bytes >= WRITER_SPACE_BYTES) {
+            check_space(w);
         }
         end_idle_snapshot(w, WRITER_SNAPSHOT_MS);
         maintained = maintained && !store_has_garbage(w->store);

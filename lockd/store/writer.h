@@ -36,6 +36,9 @@ enum {
     WRITER_SNAPSHOT_BUSY_MS = 2000,
     WRITER_SPACE_MS = 1000,   /* Interval between checks of the files and the free space. */
     WRITER_FAILURE_MAX = 512, /* Bytes of the failure text, with its NUL. */
+    /* The free space is also checked after this much log, because a fast disk can fill between
+     * two of the regular checks. */
+    WRITER_SPACE_BYTES = 16 * 1024 * 1024,
 };
 
 struct store_writer; /* `struct writer` is the cursor of bytes.h. */
@@ -94,6 +97,7 @@ struct writer_report {
     struct store_scrub scrub;
 
     uint64_t free_bytes;     /* That the store can still use; UINT64_MAX: not yet known. */
+    uint64_t space_checks;   /* How often that was measured. */
     bool dropped_snapshot;   /* Since the last poll; see store_dropped_snapshot(). */
     bool tight;              /* See store_is_tight(). */
     uint64_t commits;        /* Transactions, including sets. */

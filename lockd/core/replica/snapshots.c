@@ -28,8 +28,8 @@ enum {
     TAIL_MARKS = 16,      /* Parts into which the retained log is divided. */
     TAIL_HOLD_MS = 60000, /* How long the log after a snapshot is retained once a piece was
                            * read for a peer. */
-    HOLD_FREE_MIB = 128,  /* That log must leave this much disk space, which is measured only
-                           * once a second. */
+    HOLD_FREE_MIB = 128,  /* That log must leave this much disk space, because it is trimmed
+                           * only at a checkpoint. */
     NO_ROOM_MS = 10000,   /* Pause after a dropped snapshot.  Paxos gives that one up meanwhile. */
     BACKUPS_MAX = 4,      /* Snapshot pieces read for backups at a time. */
     LOG_ROW_BYTES = 100,  /* Size of a log row without its data. */

@@ -452,6 +452,21 @@ static void free_space_is_reported(void **state)
     assert_true(report.free_bytes > 0);
 }
 
+static bool nothing_queued(void)
+{
+    return report.queued_bytes == 0;
+}
+
+static void free_space_is_checked_again_after_much_log(void **state)
+{
+    (void)state;
+    put_entries(1, 1, 64, WRITER_SPACE_BYTES / 64);
+    poll_until(nothing_queued);
+    put_entries(100, 65, 1, 300);
+    poll_until(ticket_100);
+    assert_true(report.space_checks >= 2);
+}
+
 static void a_failure_is_final(void **state)
 {
     (void)state;
@@ -501,6 +516,7 @@ int main(void)
         TEST(a_slow_loop_gets_every_damaged_row),
         TEST(nothing_is_written_after_a_received_snapshot),
         TEST(free_space_is_reported),
+        TEST(free_space_is_checked_again_after_much_log),
         TEST(a_failure_is_final),
     };
 #undef TEST
