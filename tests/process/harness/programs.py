@@ -11,7 +11,7 @@ import signal
 import subprocess
 import sys
 import time
-from typing import Any, Mapping
+from typing import Any, ItemsView, Mapping
 
 from harness.tap import PATIENCE
 
@@ -22,16 +22,24 @@ BUILD = LOCKD.parents[1] if LOCKD else None
 # What tells lockctl and the Python package who they are.
 IDENTITY_VARIABLES = ("LOCKD_CA", "LOCKD_CERT", "LOCKD_KEY", "LOCKD_CREDENTIAL_FILE")
 
+
+class _Environment(dict[str, str]):
+    """A dict that one thread can start a program with, while another thread's cell changes it."""
+
+    def items(self) -> ItemsView[str, str]:  # type: ignore[override]
+        return self.copy().items()
+
+
 # For all programs that a test starts.  While a cell exists, this has the identity of its user, so
 # copy it when a program starts, not earlier.
-ENVIRONMENT = {
+ENVIRONMENT = _Environment({
     **os.environ,
     # With its default quarantine, the sanitizer would dominate every measurement of memory.
     "ASAN_OPTIONS": "exitcode=99:quarantine_size_mb=8:verify_asan_link_order=0:handle_sigill=1",
     "UBSAN_OPTIONS": "halt_on_error=1:exitcode=99:print_stacktrace=1",
     # Marks the processes of this test program, in whatever session they end up.
     "STARTED_BY_TEST": f"{os.getpid()}.{time.monotonic_ns()}",
-}
+})
 # Meson sets MALLOC_PERTURB_: malloc() would fill every allocation, which takes a replica seconds.
 for _name in (*IDENTITY_VARIABLES, "LOCKD_ENDPOINTS", "LOCKD_TLS_NAME", "XDG_STATE_HOME",
               "LOCKD_ONLY_GIVEN", "MALLOC_PERTURB_"):
