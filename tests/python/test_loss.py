@@ -8,6 +8,7 @@ need the lock until a certain moment, or the session after it, use the lease LON
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import ctypes
 import gc
 import os
@@ -422,6 +423,92 @@ def test_asyncio_task_goes_on_after_a_lost_lock(endpoints: str, outage: Any) -> 
 
     asyncio.run(work())
     asyncio.run(work(), debug=True)  # It tells of calls from a wrong thread.
+
+
+async def work_off_a_backlog() -> None:
+    """Before Python 3.12, no cancellation interrupts this: each meets a result."""
+    async def take() -> None:
+        pass
+
+    while True:
+        await asyncio.wait_for(take(), 60)
+
+
+async def swallow_once() -> None:
+    with contextlib.suppress(asyncio.CancelledError):
+        await asyncio.sleep(3600)
+    await asyncio.sleep(3600)
+
+
+async def in_a_task_group(work: Any) -> None:
+    async with asyncio.TaskGroup() as group:
+        group.create_task(work)
+
+
+WAYS_TO_AWAIT = {
+    "directly": lambda work: work,
+    "task": asyncio.ensure_future,
+    "gather": lambda work: asyncio.gather(work, asyncio.sleep(3600), return_exceptions=True),
+    "wait_for": lambda work: asyncio.wait_for(work, 3600),
+    **({"group": in_a_task_group} if sys.version_info >= (3, 11) else {}),
+}
+
+
+def lose_during(endpoints: str, outage: Any, block: Any) -> None:
+    async def work() -> None:
+        async with lockd.aio.connect(endpoints, lease=LONG) as client:
+            with pytest.raises(lockd.LockLost):
+                async with client.lock("loss/swallowed") as held:
+                    outage.begin(held)
+                    await block()
+            outage.end()
+            assert aio_held._cancels(asyncio.current_task()) == 0
+
+    asyncio.run(work())
+
+
+@pytest.mark.parametrize("way", WAYS_TO_AWAIT)
+@pytest.mark.parametrize("work", [work_off_a_backlog, swallow_once])
+def test_asyncio_block_ends_although_it_swallows_a_cancellation(endpoints: str, outage: Any,
+                                                                way: str, work: Any) -> None:
+    lose_during(endpoints, outage, lambda: WAYS_TO_AWAIT[way](work()))
+
+
+@pytest.mark.parametrize("way", WAYS_TO_AWAIT)
+def test_asyncio_block_finishes_its_cleanup(endpoints: str, outage: Any, way: str) -> None:
+    cleaned = []
+
+    async def items() -> Any:
+        try:
+            yield await asyncio.sleep(3600)
+        finally:
+            cleaned.append(await asyncio.wait_for(asyncio.sleep(3 * aio_held.LOOK, "items"), 60))
+
+    async def work() -> None:
+        try:
+            async for _ in items():
+                pass
+        finally:
+            cleaned.extend(await asyncio.gather(asyncio.sleep(3 * aio_held.LOOK, "work")))
+
+    lose_during(endpoints, outage, lambda: WAYS_TO_AWAIT[way](work()))
+    assert cleaned == ["items", "work"]
+
+
+@pytest.mark.parametrize("turns", range(4))
+def test_watch_keeps_a_cancellation_that_meets_news(endpoints: str, turns: int) -> None:
+    async def work() -> None:
+        async with lockd.aio.connect(endpoints) as client, client.watch("loss/quiet") as watch:
+            waiting = asyncio.ensure_future(watch.next(timeout=5))
+            await asyncio.sleep(0.01)
+            watch.arrived.set()
+            for _ in range(turns):
+                await asyncio.sleep(0)
+            waiting.cancel()
+            await asyncio.wait([waiting])
+            assert waiting.cancelled()
+
+    asyncio.run(work())
 
 
 def test_close_by_another_task_ends_the_block(endpoints: str) -> None:

@@ -11,12 +11,17 @@ from types import TracebackType
 from typing import Any, Optional, Sequence, Type, TypeVar
 
 from lockd import acquire, core
+from lockd.aio import cancel
 from lockd.aio.loop import Link
 from lockd.errors import LockLost, Unavailable
 from lockd.grant import Grant, Grants, Holding
 from lockd.values import Content, content_of
 
 B = TypeVar("B", bound="Block")
+
+# How often a cancelled block is examined, in seconds.  If it has swallowed the cancellation, it is
+# cancelled in several turns of the loop in a row, because a timer may always meet it at one point.
+LOOK, TURNS = 0.05, 8
 
 
 class Lost(asyncio.Event):
@@ -81,6 +86,17 @@ class Block(Holding):
         if not (self._link.closed and self._task is asyncio.current_task()):
             self._cancelled_by = lost
             self._task.cancel()
+            # A block that has caught the cancellation on purpose gets half of the margin to end.
+            half, left = lost._margin / 2, 0.0 if lost._lock is None else lost._lock.valid_for
+            self._link.loop.call_later(max(LOOK, min(half, left - half)), self._cancel_again, TURNS)
+
+    def _cancel_again(self, turns: int) -> None:
+        if self._task is None or self._cancelled_by is None or self._task.done():
+            return
+        if cancel.repeat(self._task) and turns > 1:
+            self._link.loop.call_soon(self._cancel_again, turns - 1)
+        else:
+            self._link.loop.call_later(LOOK, self._cancel_again, TURNS)
 
     async def __aenter__(self: B) -> B:
         """Raises: LockLost."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import asyncio
 from types import TracebackType
-from typing import Any, AsyncIterator, Generator, Generic, List, Optional, Type, TypeVar
+from typing import Any, AsyncIterator, Awaitable, Generator, Generic, List, Optional, Type, TypeVar
 
 from lockd import core
 from lockd._native import lib
@@ -16,6 +16,21 @@ from lockd.values import Change, Leader, next_change
 
 T = TypeVar("T")
 S = TypeVar("S", bound="Stream[Any]")
+
+
+async def _within(work: Awaitable[object], timeout: Optional[float]) -> None:
+    """Like asyncio.wait_for(), which may swallow a cancellation before Python 3.12."""
+    if timeout is None:
+        await work
+        return
+    task = asyncio.ensure_future(work)
+    try:
+        await asyncio.wait([task], timeout=timeout)
+    finally:
+        unfinished = task.cancel()
+    if unfinished:
+        raise asyncio.TimeoutError
+    task.result()
 
 
 class Stream(Generic[T]):
@@ -46,13 +61,13 @@ class Stream(Generic[T]):
         after close()."""
         deadline = core.Deadline(timeout)
         if self._tag is None or self._beginning.locked():
-            await asyncio.wait_for(self.begin(), deadline.left)
+            await _within(self.begin(), deadline.left)
         while not self.closed:
             self.arrived.clear()
             found = self._fetch()
             if found:
                 return found[0]
-            await asyncio.wait_for(self.arrived.wait(), deadline.left)
+            await _within(self.arrived.wait(), deadline.left)
         raise Invalid(f"{self.name}: closed with close()")
 
     async def begin(self: S) -> S:
