@@ -212,9 +212,8 @@ void health_add_state(struct health *h, const struct wire_status *status)
     }
     health_add_budgets(h, status);
     if (status->receiving > 0) {
-        health_add(h, status->replica,
-                   "has no state yet and is fetching the snapshot of slot %" PRIu64,
-                   status->receiving);
+        health_add(h, status->replica, "%s and is fetching the snapshot of slot %" PRIu64,
+                   status->stateless ? "has no state yet" : "lags", status->receiving);
     } else if (status->stateless) {
         health_add(h, status->replica, "has no state yet and is waiting for a snapshot");
     }
