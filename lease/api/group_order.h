@@ -263,13 +263,14 @@ struct group_order {
     X(GROUP_NO_ROOM, "the new cell would exceed a limit or a quota")                               \
     X(GROUP_OTHER_ACLS, "the two cells have different ACLs")                                       \
     X(GROUP_OTHER_PRINCIPAL, "a holder has a different principal at the new cell")                 \
-    X(GROUP_RESERVED, "a transaction between cells is under way; see `lockctl status`")
+    X(GROUP_RESERVED, "a transaction between cells is under way; see `lockctl status`")            \
+    X(GROUP_ROOT_LOCKED, "it has a lock in acl or on the root directory, and such locks can't move")
 
 enum group_verdict {
 #define GROUP_VERDICT_ENUM(name, text) name,
     GROUP_VERDICT_MAP(GROUP_VERDICT_ENUM)
 #undef GROUP_VERDICT_ENUM
-        GROUP_VERDICT_LAST = GROUP_RESERVED,
+        GROUP_VERDICT_LAST = GROUP_ROOT_LOCKED,
 };
 
 /* A cell's relation to a group. */

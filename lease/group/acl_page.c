@@ -154,7 +154,7 @@ void acl_page_append(const struct lease_state *l, const struct group_order *quer
     if (since != 0 && changed <= since && since <= l->counters.revision) {
         return;
     }
-    const struct node *top = node_child(l->root, bytes_of("acl", 3));
+    const struct node *top = group_acl_directory(l);
     const struct node *node = query->acls.data.size == 0 ? l->root
                               : top == NULL              ? NULL
                                                          : node_after(top, query->acls.data);

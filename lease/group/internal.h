@@ -341,6 +341,9 @@ void announcements_withdraw_all(struct lease_state *l);
 void group_relocated(struct lease_state *l, const struct lease_at *at, struct bytes name,
                      uint64_t revision, uint64_t instances);
 
+/* Returns true if the cell is sealed for a map that gives its role as root cell to another cell. */
+bool group_is_handing_root_over(const struct lease_state *l);
+
 /* Bars the marked cells that `map` omits. */
 void mark_bar_omitted(struct group_mark *mark, const struct group_map *map);
 
@@ -348,6 +351,7 @@ void mark_bar_omitted(struct group_mark *mark, const struct group_map *map);
  * that protect the root directory.  Cells with the same lists get the same hash. */
 uint64_t group_acls_digest(const struct lease_state *l);
 uint64_t group_names_count(const struct lease_state *l);
+const struct node *group_acl_directory(const struct lease_state *l); /* NULL if there is none. */
 
 /* ------------------------------------------------------- migration payloads */
 

@@ -20,6 +20,9 @@
  * lost cell, it aborts the blocking transactions that the lost cell coordinates.  The change would
  * otherwise wait for the cell that it removes.
  *
+ * Locks on acl/ and the root directory don't move.  A cell whose clients will take them elsewhere
+ * therefore refuses SEAL while it has such a lock, and grants none while it is sealed.
+ *
  * ASSIGN deletes a restored cell's outdated copies of names, and ends the sessions that hold
  * something in them.  OPEN may recreate a directory from an unfinished migration whose other cell
  * is lost.  The directory's lock holders then count as failed, and its generations are raised as in
@@ -102,6 +105,32 @@ static bool seal_is_outdated(const struct lease_state *l, const struct group_ord
                          order->seal.known_sealed_epoch != g->sealed_epoch));
 }
 
+/* Returns true if clients lock acl/ and the root directory in this cell, whose id is `cell`, but in
+ * a different cell once `map` is in force. */
+static bool hands_root_over(const struct lease_state *l, uint64_t cell, const struct group_map *map)
+{
+    const struct group_map *old = lease_group_map(l);
+    const bool is_root = old == NULL
+                             ? group_cell_by_id(map, cell) != NULL
+                             : l->group->membership == GROUP_MEMBER && old->cells[0].id == cell;
+    return l->version >= LEASE_VERSION_STEPS && is_root && map->cells[0].id != cell;
+}
+
+bool group_is_handing_root_over(const struct lease_state *l)
+{
+    struct group_map map;
+    return lease_group_next_map(l, &map) && hands_root_over(l, l->group->cell, &map);
+}
+
+static bool has_unsharded_lock(const struct lease_state *l)
+{
+    const struct node *top = group_acl_directory(l), *node = top;
+    while (node != NULL && node->lock == NULL) {
+        node = directory_next(top, node);
+    }
+    return node != NULL || l->root->lock != NULL;
+}
+
 static enum group_verdict check_seal(const struct lease_state *l, const struct group_order *order,
                                      const struct group_map *map)
 {
@@ -171,6 +200,9 @@ enum group_verdict order_seal(struct lease_state *l, const struct lease_at *at,
     const enum group_verdict verdict = check_seal(l, order, &map);
     if (verdict != GROUP_DONE) {
         return verdict;
+    }
+    if (hands_root_over(l, order->cell, &map) && has_unsharded_lock(l)) {
+        return GROUP_ROOT_LOCKED;
     }
     if (twophase_blocks_seal(l, at, order, &map)) {
         return GROUP_RESERVED;

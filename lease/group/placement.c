@@ -257,6 +257,9 @@ static struct lease_placement placement_of_command(struct lease_state *l,
                                        : group_is_frozen(g, top)
                                            ? group_paused(g, LEASE_PAUSE_MOVING)
                                            : lease_group_placement(l, top);
+    if (c->type == LEASE_CMD_ACQUIRE && !group_is_sharded(top) && group_is_handing_root_over(l)) {
+        placement = group_paused(g, LEASE_PAUSE_SEALED);
+    }
     if (placement.rc == LEASE_OK && l->twophase.reservations > 0 && !is_twophase) {
         placement = group_check_reservations(l, c);
     }

@@ -10,7 +10,7 @@
 /* The size of a page of top-level names.  Names are added until the page reaches or exceeds it. */
 enum { NAMES_PAGE_BYTES = 64 * 1024 };
 
-static const struct node *acl_directory(const struct lease_state *l)
+const struct node *group_acl_directory(const struct lease_state *l)
 {
     return node_child(l->root, bytes_of("acl", 3));
 }
@@ -23,7 +23,7 @@ static uint64_t hash_acl_names(const struct node *node, uint64_t seed)
 uint64_t group_acls_digest(const struct lease_state *l)
 {
     uint64_t digest = hash_acl_names(l->root, 0);
-    const struct node *top = acl_directory(l);
+    const struct node *top = group_acl_directory(l);
     for (const struct node *node = top; node != NULL; node = directory_next(top, node)) {
         uint8_t path[LEASE_PATH_MAX];
         const uint64_t content = node->content_size == 0 ? 0 : node->checksum;
@@ -35,7 +35,7 @@ uint64_t group_acls_digest(const struct lease_state *l)
 
 uint64_t group_names_count(const struct lease_state *l)
 {
-    return l->root->children_count - (acl_directory(l) != NULL ? 1u : 0u) -
+    return l->root->children_count - (group_acl_directory(l) != NULL ? 1u : 0u) -
            (node_child(l->root, group_file_name()) != NULL ? 1u : 0u);
 }
 

@@ -183,9 +183,14 @@ static void on_sealed(struct mover *m)
         seal_next(m);
     } else if (mover_is_joining(peer) && stays(m, peer) &&
                (verdict == GROUP_FILE_EXISTS || verdict == GROUP_OTHER_GROUP ||
-                verdict == GROUP_NO_ROOM)) {
+                verdict == GROUP_NO_ROOM || verdict == GROUP_ROOT_LOCKED)) {
         mover_reject(m, peer, "the cell %.*s can't join: %s", SHOWN(peer->cell.name),
                      group_verdict_text(verdict));
+    } else if (verdict == GROUP_ROOT_LOCKED) {
+        mover_end(m, MOVER_REFUSED,
+                  "the root cell %.*s can't leave: %s; repeat the command once `lockctl locks` "
+                  "shows none",
+                  SHOWN(peer->cell.name), group_verdict_text(verdict));
     } else if (!mover_await_twophase(m, verdict, seal_next)) {
         mover_retry_refused(m);
     }

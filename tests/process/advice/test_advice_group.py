@@ -112,6 +112,31 @@ def _() -> None:
         assert group.owner("db") is group.owner("web") is east
 
 
+@case("a cell joins, and the root cell leaves, only once it has no lock that can't move")
+def _() -> None:
+    with Group("east", "west") as group:
+        group.start()
+        east, west = group.cells.values()
+        group.ctl("group", "create", "prod")
+
+        def refusal_during_a_lock(cell: Cell, *change: str) -> str:
+            with cell.replicas[0].connect(principal=ADMIN) as client:
+                session = client.call("session.open", lease_ms=60000)["session"]
+                client.call("lock.acquire", name="/ls/local", session=session, request=1)
+                said = fails(CONFLICT, east.admin("group", *change))
+                assert "exclusive" in ok(cell.admin("locks"))
+                group.ctl("put", f"after-{change[0]}", "no cell stays sealed")
+                client.call("session.close", session=session, request=2)
+            ok(east.admin("group", *change))
+            return said
+
+        said = refusal_during_a_lock(west, "add", west.endpoints)
+        assert "west can't join: it has a lock in acl" in said, said
+        said = refusal_during_a_lock(east, "remove", "east")
+        told(said, "repeat the command once `lockctl locks`")
+        assert members(group) == ["west"]
+
+
 @case("a client that isn't an administrator learns its principal, and what it needs")
 def _() -> None:
     with Group("east", "west") as group:

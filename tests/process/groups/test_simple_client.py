@@ -5,10 +5,13 @@ binds its sessions.  It has no map and no hash, and copies no access list."""
 from __future__ import annotations
 
 import contextlib
+import json
 import time
 from typing import Any
 
 from harness.group import Group
+from harness.holding import lockctl
+from harness.outcome import ok
 from harness.protection import ADMIN, USER, context
 from harness.rpc import CellClient, RpcError
 from harness.tap import Threads, case, main, wait_for
@@ -120,6 +123,21 @@ def _() -> None:
             client.call("node.delete", name=put["name"])
         assert content_in(group, "west", "acl/team") is None
         wait_for("the deletion", lambda: content_in(group, "north", "acl/team") is None, 20)
+
+
+@case("a watch on an access list follows the root cell")
+def _() -> None:
+    with Group("east", "west") as group:
+        group.form()
+        ok(group["east"].admin("put", "acl/team", "ann"))
+        with lockctl(group["east"], "-v", "watch", "--content", "acl/team",
+                     principal=ADMIN) as watch:
+            assert watch.stdout is not None and watch.stderr is not None
+            assert any(b"watching from" in line for line in watch.stderr)
+            group.ctl("group", "remove", "east")
+            assert json.loads(watch.stdout.readline())["kind"] == "gap"
+            ok(group["west"].admin("put", "acl/team", "bob"))
+            assert any(json.loads(line).get("content") == "bob" for line in watch.stdout)
 
 
 main()

@@ -126,6 +126,39 @@ static void test_former_member_forwards(void **state)
     assert_rc(LEASE_OK, &c->new, put("web", ""));
 }
 
+/* The cell refuses the map of `cells` while it has a lock that can't move, and then grants none. */
+static void assert_hands_root_over(struct cell *cell, const char *cells)
+{
+    static const char *const names[] = {"", "acl", "acl/team"};
+    must(cell->l, create("acl", LEASE_DIRECTORY, ""));
+    must(cell->l, put("acl/team", ""));
+    must(cell->l, open_session(1));
+    for (uint64_t i = 0; i < 3; i++) {
+        const uint64_t token = must(cell->l, acquire(1, 2 * i + 1, names[i], LEASE_SHARED)).token;
+        assert_int_equal(tell(cell, seal_order(2, cells)), GROUP_ROOT_LOCKED);
+        must(cell->l, release(1, 2 * i + 2, names[i], token));
+    }
+    assert_int_equal(tell(cell, seal_order(2, cells)), GROUP_DONE);
+    assert_rc(LEASE_PAUSED, cell, acquire(1, 7, "acl/team", LEASE_SHARED));
+}
+
+static void test_root_leaves_without_locks(void **state)
+{
+    struct cells *c = *state;
+    assert_hands_root_over(&c->old, "cell new 2 1 b:1\n");
+
+    /* A map that keeps the root cell doesn't concern these locks. */
+    assert_int_equal(tell(&c->old, seal_order(3, ALL_NEW)), GROUP_DONE);
+    assert_rc(LEASE_OK, &c->old, acquire(1, 7, "acl/team", LEASE_SHARED));
+    assert_int_equal(tell(&c->old, seal_order(4, ALL_OLD)), GROUP_DONE);
+}
+
+static void test_cell_joins_without_locks(void **state)
+{
+    struct cells *c = *state;
+    assert_hands_root_over(&c->new, ALL_OLD);
+}
+
 static void test_restored_serves_nothing(void **state)
 {
     struct cells *c = *state;
@@ -206,6 +239,8 @@ int main(void)
         group_test(test_seals_void_each_other),
         group_test(test_no_seal_during_a_move),
         group_test(test_former_member_forwards),
+        group_test(test_root_leaves_without_locks),
+        cmocka_unit_test_setup_teardown(test_cell_joins_without_locks, two_cells, free_cells),
         group_test(test_restored_serves_nothing),
         group_test(test_given_to_a_lost_cell),
         group_test(test_full_from_a_lost_cell),
