@@ -7,8 +7,9 @@
  *
  * Each line begins with the revision of the change.  After a fail-over the library
  * continues the watch at the new master, and misses or repeats no change.  A program
- * that has stored the last revision can continue after it with REVISION.  If the cell's
- * history doesn't reach back so far, a line says "gap": read everything again.
+ * that has stored the last revision can continue after it with REVISION, or with one less
+ * if the event had `more`.  If the cell's history doesn't reach back so far, a line says
+ * "gap": read everything again.
  */
 #include <lockd.h>
 

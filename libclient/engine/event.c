@@ -67,6 +67,7 @@ struct client_event *client_event_new(const struct wire_event *event)
         .name = block_text(&at, event->name),
         .kind = event->kind == LEASE_DIRECTORY ? LOCKD_DIRECTORY : LOCKD_FILE,
         .ephemeral = event->ephemeral,
+        .more = event->more,
         .instance = event->instance,
         .modified_ms = event->modified_ms,
         .generation = event->generation,

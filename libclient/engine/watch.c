@@ -472,6 +472,10 @@ struct client_event *watch_take(struct lockd_watch *w)
     w->queued--;
     w->queued_bytes -= event->bytes;
     w->taken_revision = event->public.revision;
+    if (!list_empty(&w->queue)) { /* This is exact, and also works with cells before 0.5.0. */
+        const struct client_event *next = LIST_ELEMENT(w->queue.next, struct client_event, at);
+        event->public.more = next->public.revision == event->public.revision;
+    }
     if (list_empty(&w->queue) && w->missed && w->state == WATCH_IDLE) {
         w->retry_ms = 0; /* The timer is due at once, and sets the watch again. */
         watch_set_timer(w);

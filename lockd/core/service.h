@@ -346,6 +346,7 @@ struct service_event {
     uint64_t first_revision;          /* CHANGE: of the oldest change.  Several changes of a
                                        * node are coalesced when the client reads too slowly. */
     uint32_t count;                   /* CHANGE: how many changes the event reports, from 1. */
+    bool more;                        /* CHANGE: further changes have the same revision. */
     bool content;                     /* CHANGE: include the new content. */
     bool old;                         /* CHANGE: include the old content. */
     const struct lease_event *change; /* CHANGE: the newest change, with the `old` content of
@@ -477,7 +478,8 @@ bool service_credential_at(const struct lease_state *l, struct bytes path, uint6
 void service_disconnected(struct service *s, uint64_t client);
 
 /* Call with true when the client leaves much of its output unread, and with false when it
- * has caught up.  In the meantime its events are delayed and coalesced. */
+ * has caught up.  In the meantime its events are delayed and coalesced.  For a ZooKeeper client,
+ * each further call with true renews its session. */
 void service_slow(struct service *s, uint64_t client, bool slow);
 
 /* ------------------------------------------------------------------ events */

@@ -64,6 +64,7 @@ static struct wire_event event_of(struct gateway *g, const struct service_event 
         .revision = in->revision,
         .first_revision = in->first_revision,
         .count = in->count,
+        .more = in->more,
         .name = gateway_name(g, e->path, g->names[0]),
         .kind = e->kind,
         .instance = e->instance,

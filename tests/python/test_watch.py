@@ -51,6 +51,26 @@ def test_watch_begins_where_a_read_ended(endpoints: str) -> None:
             break
 
 
+@pytest.mark.parametrize("taken", [1, 2, 3])
+def test_revision_covers_only_whole_transactions(endpoints: str, taken: int) -> None:
+    top = f"watch/whole{taken}"
+
+    async def resume_point(since: int) -> int:
+        async with lockd.aio.connect(endpoints) as cell:
+            async with cell.watch(top, recursive=True, since=since) as watch:
+                for _ in range(taken):
+                    await watch.next(timeout=10)
+            return watch.revision
+
+    with lockd.connect(endpoints) as cell:
+        cell.mkdir(top)
+        with cell.watch(top, recursive=True) as watch:
+            cell.txn(*(lockd.Put(f"{top}/{name}", "") for name in "abc"))
+            revision = [watch.next(timeout=10) for _ in range(taken)][0].revision
+        expected = revision if taken == 3 else revision - 1
+        assert watch.revision == asyncio.run(resume_point(revision - 1)) == expected
+
+
 def test_iteration_ends_with_the_cell(endpoints: str) -> None:
     ended: List[str] = []
     cell = lockd.connect(endpoints)

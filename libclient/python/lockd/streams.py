@@ -11,7 +11,7 @@ from lockd import core
 from lockd._native import ffi, lib
 from lockd.errors import Invalid, error_of
 from lockd.threads import Link
-from lockd.values import Change, Leader, leader_of, next_change
+from lockd.values import Change, ChangeReader, Leader, leader_of
 from lockd.waiting import Inbox
 
 T = TypeVar("T")
@@ -110,6 +110,7 @@ class Watch(Stream[Change]):
     def __init__(self, cell: Callable[[], Link], options: core.WatchOptions) -> None:
         super().__init__(cell, options.name)
         self._options = options
+        self._reader = ChangeReader(self.name)
 
     def begin(self) -> Watch:
         """Returns when the watch is set.
@@ -124,12 +125,17 @@ class Watch(Stream[Change]):
 
     @property
     def revision(self) -> int:
-        """All changes up to this revision of the cell were returned.  For watch(since=...)."""
-        owned = self.owned
-        return 0 if owned is None else int(lib.lockd_watch_revision(owned.pointer))
+        """All changes up to this revision of the cell were returned.  For watch(since=...), which
+        repeats the returned changes of a transaction that may have further ones."""
+        return self._reader.revision(self.owned)
+
+    def close(self) -> None:
+        """Ends it.  An iteration on another thread ends, too."""
+        self._reader.revision(self.owned)
+        super().close()
 
     def _fetch(self, owned: core.Owned) -> List[Change]:
-        change = next_change(owned, self.name)
+        change = self._reader.next(owned)
         return [] if change is None else [change]
 
 

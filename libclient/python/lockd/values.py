@@ -231,15 +231,36 @@ def change_of(event: Any, given: str) -> Change:
                   time_of(event.modified_ms), event.ephemeral, text_of(event.session), old)
 
 
+class ChangeReader:
+    """Takes the events of a watch, and tracks the revision from which it can resume."""
+
+    def __init__(self, given: str) -> None:
+        self._given = given
+        self._revision = 0
+        self._unfinished: Optional[int] = None  # More events of this revision may follow.
+
+    def next(self, watch: Any) -> Optional[Change]:
+        """The next event, if it is here already."""
+        event = ffi.new("struct lockd_event **")
+        rc = lib.lockd_watch_next(watch.pointer, 0, event)
+        if rc == lib.LOCKD_E_TIMEOUT:
+            return None
+        if rc != lib.LOCKD_OK:
+            raise error_of(rc, self._given)
+        try:
+            self._unfinished = event[0].revision if event[0].more else None
+            return change_of(event[0], self._given)
+        finally:
+            lib.lockd_event_free(event[0])
+
+    def revision(self, watch: Any) -> int:
+        """All changes up to this revision were taken.  Without a watch: the previous result."""
+        if watch is not None:
+            revision = int(lib.lockd_watch_revision(watch.pointer))
+            self._revision = revision - 1 if revision == self._unfinished else revision
+        return self._revision
+
+
 def next_change(watch: Any, given: str) -> Optional[Change]:
-    """The next event of a watch, if it is here already."""
-    event = ffi.new("struct lockd_event **")
-    rc = lib.lockd_watch_next(watch.pointer, 0, event)
-    if rc == lib.LOCKD_E_TIMEOUT:
-        return None
-    if rc != lib.LOCKD_OK:
-        raise error_of(rc, given)
-    try:
-        return change_of(event[0], given)
-    finally:
-        lib.lockd_event_free(event[0])
+    """The next event of a watch that won't be resumed, if it is here already."""
+    return ChangeReader(given).next(watch)

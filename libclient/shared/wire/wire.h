@@ -298,6 +298,7 @@ struct wire_event {
     uint64_t generation;  /* CREATED, WRITTEN; 0 for a directory without content. */
     uint64_t size;        /* CREATED, WRITTEN, of the content. */
     bool ephemeral;       /* Printed when true. */
+    bool more;            /* Further changes have the same revision.  Printed when true. */
     uint64_t session;     /* GRANTED, RELEASED, CONTENDED: 16 hexadecimal digits. */
     enum lease_mode mode;  /* GRANTED, RELEASED, CONTENDED. */
     uint64_t token;       /* GRANTED, RELEASED. */

@@ -258,12 +258,18 @@ static void notify_watch(struct service *s, struct watcher *c, struct watch *w,
 {
     struct watches *all = s->watches;
     const uint64_t revision = change->event.revision;
+    if (change->sent == 0 && change->bare == 0) {
+        struct lease_history_place place = change->after.place;
+        struct lease_event next;
+        change->more = lease_history_next(s->state, &place, &next) && next.revision == revision;
+    }
     const uint32_t sent = change_copy(s, change, with_contents);
     c->sent_revision = revision;
     struct service_event *last = c->coalesces ? coalescible(s, w, &change->event) : NULL;
     if (last != NULL) {
         last->revision = revision;
         last->count++;
+        last->more = change->more;
         all->ranges[w->last].newest = sent;
         return;
     }
@@ -283,6 +289,7 @@ static void notify_watch(struct service *s, struct watcher *c, struct watch *w,
                                .revision = revision,
                                .first_revision = revision,
                                .count = 1,
+                               .more = change->more,
                                .content = w->content,
                                .old = w->old,
                                .cursor_cell = w->has_cursor ? s->cell_id : 0,

@@ -187,6 +187,7 @@ struct change {
     uint32_t sent;    /* Its index in watches.changes; 0: not reported to any watch yet. */
     uint32_t bare;    /* The same for a copy without contents. */
     bool old_fetched; /* Into the first copy. */
+    bool more;        /* Once it was reported: further changes have its revision. */
     bool has_guards;
     struct lease_guards guards; /* Of its contents. */
     uint32_t matches_count;

@@ -191,6 +191,21 @@ def _():
         assert generations(seen) == list(range(1, 11)), seen
 
 
+@case("a watch that ends within a backlog names a revision that repeats an unfinished transaction")
+def _():
+    with shared_cell(**STEADY) as cell, cell.client() as client:
+        names = [f"{ROOT}/backlog/{number}" for number in range(60)]
+        start = client.call("node.put", name=names[0], content="", parents=True)["revision"]
+        end = client.call("node.txn", then=[{"op": "put", "name": name, "content": "x" * 3500}
+                                            for name in names])["revision"]
+        for count in range(1, len(names) + 1):
+            done = cell.lockctl("-v", "watch", "-r", "--content", "--from", start, "--count", count,
+                                "backlog")
+            assert len(ok(done).splitlines()) == count
+            resume = int(re.search(rb"to continue, use watch --from (\d+)", done.stderr)[1])
+            assert resume >= end if count == len(names) else resume == end - 1, (count, resume)
+
+
 # --------------------------------------------------------------------- events
 
 

@@ -51,6 +51,7 @@ struct watch {
     struct queued_event *first, **last; /* The events that are not handled yet. */
     size_t queued_count;
     uint64_t handled_count;
+    uint64_t unfinished; /* The newest event's revision, if more of its events may follow. */
     bool accepted; /* By the cell. */
     bool current;  /* The last lockd_watch_current(). */
     uint64_t lost_ms; /* When it became false; 0: it is true, or the user knows. */
@@ -155,6 +156,7 @@ static void on_event(void *context, struct lockd_watch *watch, const struct lock
     *w->last = queued;
     w->last = &queued->next;
     w->queued_count++;
+    w->unfinished = event->more ? event->revision : 0;
 }
 
 /* Removes the first event. */
@@ -175,7 +177,11 @@ static void finish_event(struct watch *w)
  * were handled, all of them come again. */
 static uint64_t resume_from(const struct watch *w)
 {
-    return w->first != NULL ? w->first->revision - 1 : lockd_watch_revision(w->watch);
+    const uint64_t revision = lockd_watch_revision(w->watch);
+    if (w->first != NULL) {
+        return w->first->revision - 1;
+    }
+    return revision != 0 && revision == w->unfinished ? revision - 1 : revision;
 }
 
 /* ------------------------------------------------------------------ handling */
@@ -279,7 +285,7 @@ static void on_signal(struct watch *w, int number)
 static void on_accepted(void *context, const struct lockd_answer *answer)
 {
     struct watch *w = context;
-    if (answer->rc == LOCKD_OK) {
+    if (answer->rc == LOCKD_OK && w->watch != NULL) {
         w->accepted = w->current = true;
         print_verbose(w->ctl, w->name, "watching from revision %llu",
                       (unsigned long long)answer->revision);
@@ -348,12 +354,14 @@ static void run_watch(struct watch *w)
     while (!w->over || w->child.pid > 0) {
         turn(w);
     }
-    if (w->accepted) {
+    if (w->accepted || w->handled_count > 0) { /* Old events may precede the answer. */
         print_verbose(w->ctl, w->name, "to continue, use watch --from %llu",
                       (unsigned long long)resume_from(w));
     }
     missing_end(w->missing);
     lockd_watch_free(w->watch);
+    w->watch = NULL;
+    lockd_process(w->ctl->client); /* Calls on_accepted(), if that is still due. */
 }
 
 /* ------------------------------------------------------------------- command */

@@ -8,11 +8,10 @@ from types import TracebackType
 from typing import Any, AsyncIterator, Awaitable, Generator, Generic, List, Optional, Type, TypeVar
 
 from lockd import core
-from lockd._native import lib
 from lockd.aio.loop import Link
 from lockd.errors import Invalid
 from lockd.streams import take_leader
-from lockd.values import Change, Leader, next_change
+from lockd.values import Change, ChangeReader, Leader
 
 T = TypeVar("T")
 S = TypeVar("S", bound="Stream[Any]")
@@ -137,11 +136,18 @@ class Watch(Stream[Change]):
     def __init__(self, link: Link, options: core.WatchOptions) -> None:
         super().__init__(link, options.name)
         self._options = options
+        self._reader = ChangeReader(self.name)
 
     @property
     def revision(self) -> int:
-        """All changes up to this revision of the cell were returned.  For watch(since=...)."""
-        return 0 if self.owned is None else int(lib.lockd_watch_revision(self.owned.pointer))
+        """All changes up to this revision of the cell were returned.  For watch(since=...), which
+        repeats the returned changes of a transaction that may have further ones."""
+        return self._reader.revision(self.owned)
+
+    def close(self) -> None:
+        """Ends it.  An iteration of another task ends, too."""
+        self._reader.revision(self.owned)
+        super().close()
 
     async def _start(self, note: Any) -> None:
         link = self._link
@@ -149,7 +155,7 @@ class Watch(Stream[Change]):
                                                link.options.timeout))
 
     def _fetch(self) -> List[Change]:
-        change = next_change(self.owned, self.name)
+        change = self._reader.next(self.owned)
         return [] if change is None else [change]
 
 
