@@ -308,7 +308,7 @@ export class Cell {
 
   private async read<T>(method: string, name: string, options: CallOptions, more: Params = {}):
     Promise<T> {
-    checkOptions("a read", options, CALL_OPTIONS);
+    checkOptions("a read", options, CALL_OPTIONS, [], ["conditions", "lifetime"]);
     const full = fullName(name);
     return this.call(method, full, { name: full, ...more }, options);
   }

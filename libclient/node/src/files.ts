@@ -3,7 +3,7 @@
 import { invalid } from "./errors";
 import type { Params } from "./link";
 import type { Held } from "./lock";
-import { checkOptions } from "./misuse";
+import { checkDuration, checkOptions } from "./misuse";
 import { checkNumber, checkText, fullName } from "./names";
 
 /** A string is stored as UTF-8. */
@@ -175,7 +175,8 @@ export function encodeOperation(operation: Operation): WireOperation {
 export function encodeDelete(what: string, name: string, options: DeleteOptions,
   others: readonly string[]): WireOperation {
   const own = ["guard", "ifGeneration"];
-  checkOptions(what, options, [...own, ...others], [...own, "ttlMs"]);
+  checkOptions(what, options, [...own, ...others], own,
+    others.includes("ttlMs") ? [] : ["lifetime"]);
   const { guard, ifGeneration } = options;
   return {
     op: "delete",
@@ -189,6 +190,7 @@ export function encodeDelete(what: string, name: string, options: DeleteOptions,
 export function encodePut(what: string, name: string, content: Content, options: PutOptions,
   others: readonly string[]): WireOperation {
   const conditions = encodeDelete(what, name, options, ["ttlMs", ...others]);
+  checkDuration(what, options, "ttlMs");
   const ttlMs = checkNumber("ttlMs", options.ttlMs);
   return {
     ...conditions,

@@ -5,7 +5,7 @@ import { Call, PROBE_MS } from "./call";
 import type { Engine } from "./engine";
 import { hasCode, ignore, invalid, LockdError } from "./errors";
 import type { Params } from "./link";
-import { checkOptions } from "./misuse";
+import { checkDuration, checkOptions } from "./misuse";
 import { checkNumber, fullName, topOf } from "./names";
 import type { Session } from "./session";
 import { now, TIMED_OUT, within } from "./time";
@@ -227,8 +227,11 @@ const OPTIONS = ["shared", "places", "ephemeral", "lockDelayMs", "timeoutMs", "s
 /** `usualMs` is the timeout if the options have none. */
 export async function acquire(engine: Engine, name: string, options: LockOptions,
   usualMs = Infinity): Promise<Claim> {
-  checkOptions("a lock", options, OPTIONS, usualMs === Infinity ? ["timeoutMs"] : []);
+  checkOptions("a lock", options, OPTIONS);
   const { signal } = options;
+  if (usualMs === Infinity && signal === undefined) {
+    checkDuration("a lock", options, "timeoutMs");
+  }
   const timeoutMs = options.timeoutMs ?? usualMs;
   if (!(typeof timeoutMs === "number" && timeoutMs >= 0)) {
     throw invalid("timeoutMs must be a number, 0 or more");

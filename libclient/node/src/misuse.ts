@@ -3,25 +3,28 @@
 import { inspect, types } from "node:util";
 import { invalid } from "./errors";
 
+/** A call that has no use for the options of a topic can safely ignore them. */
+type Topic = "conditions" | "lifetime" | "other";
+
 /**
  * What an option may mean, in this package or in another library, if ignoring it would be unsafe:
  * the usual spellings without case, punctuation and unit, and this package's own spelling.
  */
-const MEANINGS: readonly (readonly [spellings: string, advice: string])[] = [
-  ["guard held ifheld iflock lock sequencer token fence fencingtoken",
+const MEANINGS: readonly (readonly [topic: Topic, spellings: string, advice: string])[] = [
+  ["conditions", "guard held ifheld iflock lock sequencer token fence fencingtoken",
     "a write takes { guard }, and a transaction { if: [{ held }] }"],
-  ["ifgeneration generation version ifversion revision ifrevision ifmatch cas nx xx",
+  ["conditions", "ifgeneration generation version ifversion revision ifrevision ifmatch cas nx xx",
     "a write takes { ifGeneration }, and a transaction { if: [{ name, generation }] }"],
-  ["if when condition conditions compare ifexists ifnotexists ifabsent ifinstance exists",
-    "conditions belong in the `if` of a transaction"],
-  ["then else success failure otherwise", "a transaction is { if, then, else }"],
-  ["timeout deadline wait waittime maxwait acquiretimeout blocking signal abortsignal",
+  ["conditions", "if when condition conditions compare ifexists ifnotexists ifabsent ifinstance " +
+    "exists", "conditions belong in the `if` of a transaction"],
+  ["conditions", "then else success failure otherwise", "a transaction is { if, then, else }"],
+  ["other", "timeout deadline wait waittime maxwait acquiretimeout blocking signal abortsignal",
     "a call takes { timeoutMs } or { signal }, but watch() and observe() only the latter"],
-  ["ttl timetolive expire expires expiresin expiry expiration ex px lease leasetime duration",
-    "put() takes { ttlMs }, and connect() takes { leaseMs }"],
-  ["ephemeral", "lock() takes { ephemeral }, and register() creates an ephemeral file"],
-  ["options opts", "pass the options themselves"],
-  ["lockdelay", "lock() takes { lockDelayMs }"],
+  ["lifetime", "ttl timetolive expire expires expiresin expiry expiration ex px lease leasetime " +
+    "duration", "put() takes { ttlMs }, and connect() takes { leaseMs }"],
+  ["lifetime", "ephemeral", "lock() takes { ephemeral }, and register() creates an ephemeral file"],
+  ["other", "options opts", "pass the options themselves"],
+  ["other", "lockdelay", "lock() takes { lockDelayMs }"],
 ];
 
 /** These words have their meaning also as part of a longer name, as in `waitTimeoutMs`. */
@@ -48,7 +51,8 @@ function resembles(a: string, b: string): boolean {
     (rest(a, 1) === rest(b, 1) || rest(a, 1) === rest(b, 0) || rest(a, 0) === rest(b, 1)));
 }
 
-function checkUnknown(what: string, key: string, known: readonly string[]): void {
+function checkUnknown(what: string, key: string, known: readonly string[],
+  harmless: readonly Topic[]): void {
   const word = stem(key);
   const meant = known.find((option) =>
     resembles(word, stem(option)) || resembles(key.toLowerCase(), option.toLowerCase()));
@@ -57,7 +61,8 @@ function checkUnknown(what: string, key: string, known: readonly string[]): void
   const means = (spelling: string): boolean => parts.includes(spelling) ||
     spelling === word || (spelling.length > 5 && resembles(word, spelling));
   const advice = meant !== undefined ? `did you mean ${meant}?`
-    : MEANINGS.find(([spellings]) => spellings.split(" ").some(means))?.[1];
+    : MEANINGS.find(([topic, spellings]) =>
+      !harmless.includes(topic) && spellings.split(" ").some(means))?.[2];
   const message = `${what} has no option ${JSON.stringify(key)}`;
   if (advice !== undefined) {
     throw invalid(`${message}; ${advice}`);
@@ -81,22 +86,37 @@ function isSomethingElse(value: object): boolean {
 /**
  * Refuses options whose mistake could leave a call without its guard, condition, timeout or TTL,
  * and warns once of other unknown ones.  Those in `required` must have a value if they are present.
+ * Programs share one object between calls, so the topics in `harmless` cause only the warning.
  */
 export function checkOptions(what: string, options: unknown, known: readonly string[],
-  required: readonly string[] = []): void {
+  required: readonly string[] = [], harmless: readonly Topic[] = []): void {
   if (typeof options !== "object" || options === null ||
       (options.constructor !== Object && isSomethingElse(options))) {
     throw invalid(`the options of ${what} must be an object with some of ${known.join(", ")}`);
   }
   for (const key in options) {
     if (!known.includes(key)) {
-      checkUnknown(what, key, known);
+      checkUnknown(what, key, known, harmless);
     }
   }
   for (const key of required) {
     if (key in options && ((options as Record<string, unknown>)[key] ?? "") === "") {
       throw invalid(`the option ${key} of ${what} has no value; omit it if you want none`);
     }
+  }
+}
+
+/**
+ * Refuses a duration that is null or empty.  One that is undefined causes only a warning, because
+ * functions pass their own optional arguments on in that way.
+ */
+export function checkDuration(what: string, options: object, key: string): void {
+  const value = (options as Record<string, unknown>)[key];
+  const message = `the option ${key} of ${what} has no value; omit it if you want none`;
+  if (value === null || value === "") {
+    throw invalid(message);
+  } else if (value === undefined && key in options) {
+    warnOnce(message);
   }
 }
 
@@ -144,8 +164,9 @@ function membersOf(value: object): unknown[] {
 }
 
 /**
- * Warns of pending promises in plain objects and iterators.  To wait could block a correct program,
- * because `{ promise }` is also how JavaScript returns a promise that mustn't be awaited.
+ * Warns of pending promises in plain objects, maps, sets and iterators.  To wait could block a
+ * correct program: `{ promise }` is how JavaScript returns a promise that mustn't be awaited, and
+ * `() => jobs.set(id, job)` returns all jobs.
  */
 function warnOfPending(awaited: ReadonlySet<object>): void {
   const parts = new Set(awaited);
@@ -155,8 +176,8 @@ function warnOfPending(awaited: ReadonlySet<object>): void {
     // inspect() neither consumes an iterator nor handles a rejection.
     if ((isIterator || (types.isPromise(part) && !awaited.has(part))) &&
         inspect(part, { depth: isIterator ? 2 : 0, maxStringLength: 0 }).includes("<pending>")) {
-      warnOnce(`work under a lock has returned a pending promise in an ${
-        isIterator ? "iterator" : "object"}, which continues without the lock; await it first`);
+      warnOnce(`work under a lock has returned a pending promise in an ${isIterator ? "iterator"
+        : "object, map or set"}, which continues without the lock; await it first`);
     }
     for (const inner of [membersOf(part), partsOf(part)]) {
       for (const value of inner) {
@@ -171,8 +192,8 @@ function warnOfPending(awaited: ReadonlySet<object>): void {
 }
 
 /**
- * Waits for the promises that the work has returned, at any depth of arrays, sets, maps and
- * promises.  Refuses generators, and warns of work for which it can't wait.
+ * Waits for the promises that the work has returned, at any depth of arrays and promises.
+ * Refuses generators, and warns of work for which it can't wait.
  */
 export async function finish(result: object): Promise<void> {
   const parts = new Set<object>();
@@ -188,7 +209,9 @@ export async function finish(result: object): Promise<void> {
         pending.push(part.then(search, warnOfRejection));
       }
       for (const inner of partsOf(part)) {
-        found.push(inner);
+        if (Array.isArray(part) || !(types.isPromise(inner) || Array.isArray(inner))) {
+          found.push(inner);
+        }
       }
     }
     await Promise.all(pending);

@@ -21,6 +21,7 @@ _COLLECTIONS: Tuple[Any, ...] = (list, tuple, set, frozenset, collections.deque,
                                  type({}.keys()), type({}.values()), type({}.items()))
 # The last two are what @contextmanager and @asynccontextmanager make of a generator.
 _LAZY = (map, filter, contextlib._GeneratorContextManager, contextlib._AsyncGeneratorContextManager)
+_SEARCHED_MAX = 10_000  # Items of a result.
 
 
 class Unrelated:
@@ -69,20 +70,30 @@ def _contents_of(part: Any) -> List[List[Any]]:
     code of a subclass, and doesn't retrieve a future's exception."""
     if issubclass(type(part), dict):
         return [list(dict.keys(part)), list(dict.values(part))]
+    if type(part) is type({}.items()):
+        return [[key for key, _ in part], [value for _, value in part]]
     if issubclass(type(part), _COLLECTIONS):
         return [list(kind.__iter__(part)) for kind in _COLLECTIONS if issubclass(type(part), kind)]
     return [[getattr(part, "_result", None)]] if is_future(part) else []
 
 
 def _pending_in(result: object) -> Iterator[Tuple[object, bool]]:
-    """Yields pending work at any depth, and whether everything beside it is work too."""
-    parts, seen = [result], {id(result)}
-    for part in parts:
+    """Yields pending work at any depth, and whether the result has nothing but work around it.
+
+    Work beside data may be part of a program's state.  A large result is almost always data, so
+    the search is limited."""
+    parts, seen, budget = [(result, True)], {id(result)}, _SEARCHED_MAX
+    for part, is_bare in parts:
+        if budget <= 0:
+            return
         for items in _contents_of(part):
+            budget -= 1 + len(items)
             tracked = list(filter(gc.is_tracked, items))  # Numbers and strings aren't.
             for pending in itertools.islice(filter(_is_pending, tracked), 1):
-                yield pending, all(map(_is_work, items))
-            new = {id(each): each for each in tracked if id(each) not in seen}
+                yield pending, is_bare and all(map(_is_work, items))
+            are_bare = is_bare and all(
+                _is_work(each) or isinstance(each, (dict, *_COLLECTIONS)) for each in items)
+            new = {id(each): (each, are_bare) for each in tracked if id(each) not in seen}
             seen.update(new)
             parts.extend(new.values())
 

@@ -128,6 +128,12 @@ final class Habits {
     }
     expect(warnings.size() == 1, "the ignored result has caused the warnings " + warnings);
     refused("a reader after a writer", kept::acquire);
+
+    LockRequest configured = client.lock(name);
+    configured.shared();
+    FutureTask<String> read = new FutureTask<>(() -> configured.acquire().sequencer());
+    new Thread(read).start();
+    expect(read.get().contains("shared"), "a reader in another thread isn't shared");
   }
 
   private void unfinished() throws Exception {

@@ -23,7 +23,7 @@ module.exports = {
     const then = [{ put: name, content: "x" }];
     for (const options of [held, held.sequencer, held.signal, 5000, null, [held], () => {},
       ...[undefined, null, "", Promise.resolve(held)].map((guard) => ({ guard })),
-      ...["ifGeneration", "ttlMs"].map((key) => ({ [key]: undefined })),
+      { ifGeneration: undefined }, { ttlMs: null },
       ...["ifHeld", "held", "if_lock", "gaurd", "Guard", "generation", "ifGeneraton", "if", "ttl",
         "TTL", "ttl_ms", "ttlSeconds", "timeout", "timeoutMS", "timoutMs", "ephemeral", "leaseMs",
         "options", "guardedBy", "ttlInMs", "timeToLive", "waitTimeoutMs", "ifGenerationMatch"]
@@ -43,9 +43,8 @@ module.exports = {
       () => cell.transact({ if: [{ name, exists: false, generation: undefined }], then }),
       () => cell.transact({ then: [{ ...then[0], ifHeld: held }] }),
       () => cell.transact({ then: [{ ...then[0], get: name }] }),
-      () => cell.delete(name, { ttlMs: 5000 }),
       () => cell.lock(name, { timeout: 1 }),
-      () => cell.lock(name, { timeoutMs: undefined }),
+      () => cell.lock(name, { timeoutMs: null }),
       () => cell.lock(name, { ttl: 5000 }),
       () => cell.lock(name, () => {}),
       () => cell.tryLock(name, 5000),
@@ -62,6 +61,18 @@ module.exports = {
     if (warnings.length !== 1 || !warnings[0].includes("requestId")) {
       yield `the warnings are ${warnings}`;
     }
+    const shared = { guard: held, ttlMs: 5000 }, { signal } = held, timeoutMs = undefined;
+    for (const [correct, count] of [ // As programs for release 0.4.0 have them.
+      [() => cell.put(`${name}-other`, "x", { ttlMs: undefined }), 1],
+      [() => cell.get(`${name}-other`, shared), 2],
+      [() => cell.delete(`${name}-other`, shared), 1],
+      [() => cell.withLock(`${name}-other`, () => {}, { timeoutMs, signal }), 0],
+      [() => cell.withLock(`${name}-other`, () => {}, { timeoutMs }), 1],
+      [async () => (await connect({ lock: "nightly" })).close(), 1]]) {
+      warnings.length = 0;
+      await correct();
+      yield* warnings.length === count ? [] : [`${correct} has the warnings ${warnings}`];
+    }
   },
 
   async *reused(cell, name) {
@@ -74,8 +85,7 @@ module.exports = {
   async *unfinished(cell, name) {
     const [step] = await cell.withLock(name, (held) => [sleep(200).then(() => held.valid)]);
     yield* await step ? [] : ["an array of promises"];
-    for (const wrap of [(step) => new Map([[1, [[[step]]]]]), (step) => new Map([[step, 1]]),
-      (step) => [Promise.resolve([step])]]) {
+    for (const wrap of [(step) => [[[step]]], (step) => [Promise.resolve([step])]]) {
       let nested;
       await cell.withLock(name, (held) => wrap(nested = sleep(200).then(() => held.valid)));
       yield* await nested ? [] : [`${wrap}`];
@@ -89,6 +99,7 @@ module.exports = {
     for (const [result, expected] of [
       [{ done: Promise.resolve("<pending>"), get lazy() { throw new Error("read"); } }, 0],
       [Object.assign([], { 250000000: "a sparse array" }), 0],
+      [new Map([[1, [[never]]], [never, 2]]), 1], [new Set([never]), 1],
       [[{ steps: [never] }], 1], [new Map([[1, never]]).values(), 2],
       [new Set([{ then: () => warnings.push("the query has run") }]), 3]]) {
       await cell.withLock(name, () => result);

@@ -57,7 +57,8 @@ def unfinished(cell, name):
             yield repr(result)
     ended = asyncio.sleep(0)
     ended.close()
-    for result, expected in (([ended], 0), ({"count": 1, "heartbeat": running}, 1)):
+    for result, expected in (([ended], 0), ({"count": 1, "heartbeat": running}, 1),
+                             ({"id": 1, "mails": [running]}, 1)):
         with warnings.catch_warnings(record=True, action="always") as warned:
             cell.lock(name)(lambda: result)()
         if len(warned) != expected:

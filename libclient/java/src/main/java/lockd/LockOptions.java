@@ -4,6 +4,7 @@ package lockd;
 
 import com.google.gson.JsonObject;
 import java.lang.ref.Reference;
+import java.lang.ref.WeakReference;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
@@ -23,6 +24,7 @@ final class LockOptions {
   private final JsonObject params; // With the newest mode.
   private final JsonObject newestMode = new JsonObject();
   private Thread changer; // The thread that has last changed the mode.
+  private Reference<JsonObject> result; // The mode of the request that this change returned.
   private boolean isModeInUse; // A request that has the mode itself has asked for the lock.
   private boolean isLent; // A request from before the change has used the new mode.
 
@@ -44,7 +46,16 @@ final class LockOptions {
     Json.set(newestMode, parameter, value);
     set(parameter, value);
     changer = Thread.currentThread();
+    result = new WeakReference<>(changed);
     return changed;
+  }
+
+  /** Whether the program has dropped the result of the last change.  Only the collector knows. */
+  private boolean isResultIgnored() {
+    if (result.get() != null) {
+      System.gc();
+    }
+    return result.get() == null;
   }
 
   /** Returns the parameters for an acquire by a request that has this mode. */
@@ -54,7 +65,8 @@ final class LockOptions {
     synchronized (this) {
       copy = params.deepCopy();
       boolean isNewest = mode.equals(newestMode);
-      if (isNewest ? isLent : isModeInUse || changer != Thread.currentThread()) {
+      if (isNewest ? isLent
+          : isModeInUse || (changer != Thread.currentThread() && !isResultIgnored())) {
         throw new IllegalStateException("the mode of this request for " + name + " is unclear, "
             + "because shared() or places() was called for another use; call client.lock() once "
             + "for each mode, and use the result of shared() or places()");
