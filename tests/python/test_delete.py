@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextlib
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -175,6 +176,35 @@ def test_thread_that_a_block_awaits_deletes(endpoints):
     with lockd.connect(endpoints) as cell, cell.lock("delete/to_thread") as held:
         asyncio.run(asyncio.to_thread(cell.delete, held.name))
         assert held.lost.is_set()
+
+
+@pytest.mark.parametrize("on_thread", [False, True])
+@pytest.mark.parametrize("holder", ["thread", "task"])
+@pytest.mark.parametrize("way", ["background", "gather", "alone"])
+def test_sweeper_deletes_only_while_the_holder_does_nothing_else(endpoints, on_thread, holder, way):
+    async def sweep():
+        try:
+            await asyncio.to_thread(cell.delete, name) if on_thread else cell.delete(name)
+        except lockd.NotAcquired:
+            pass
+        finally:
+            swept.append(True)
+
+    async def work():
+        while not swept:
+            await asyncio.sleep(0.01)
+
+    async def main():
+        with cell.lock(name) if holder == "task" else contextlib.nullcontext():
+            sweeper = asyncio.create_task(sweep())
+            await (work() if way == "background" else
+                   asyncio.gather(work(), sweeper) if way == "gather" else sweeper)
+
+    name, swept = "delete/swept", []
+    with lockd.connect(endpoints) as cell:
+        with cell.lock(name) if holder == "thread" else contextlib.nullcontext():
+            asyncio.run(main())
+        assert cell.exists(name) == (way != "alone")
 
 
 def test_lock_that_was_handed_to_a_task_is_safe_from_its_relatives(endpoints):

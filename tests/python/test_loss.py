@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import ctypes
 import gc
+import logging
 import os
 import signal
 import subprocess
@@ -507,6 +508,97 @@ def test_watch_keeps_a_cancellation_that_meets_news(endpoints: str, turns: int) 
             waiting.cancel()
             await asyncio.wait([waiting])
             assert waiting.cancelled()
+
+    asyncio.run(work())
+
+
+def test_inner_block_passes_on_the_outer_cancellation(endpoints: str, outage: Any) -> None:
+    async def work() -> None:
+        async with lockd.aio.connect(endpoints, lease=LONG) as client:
+            with pytest.raises(lockd.LockLost, match="loss/leader"):
+                async with client.lock("loss/leader"):
+                    with contextlib.suppress(lockd.LockLost):
+                        async with client.lock("loss/job") as job:
+                            outage.begin(job)
+                            while True:
+                                job.check()
+                    pytest.fail("the outer block has continued")
+            outage.end()
+
+    asyncio.run(work())
+
+
+def test_asyncio_cancels_a_block_that_a_helper_has_entered(endpoints: str, outage: Any) -> None:
+    async def work() -> None:
+        async with lockd.aio.connect(endpoints, lease=LONG) as client:
+            with pytest.raises(lockd.LockLost):
+                async with contextlib.AsyncExitStack() as stack:
+                    locks = await asyncio.gather(*(
+                        stack.enter_async_context(client.lock(f"loss/{name}")) for name in "ab"))
+                    outage.begin(locks[0])
+                    await asyncio.sleep(20)
+                    pytest.fail("the block has continued")
+            outage.end()
+
+    asyncio.run(work())
+
+
+def test_late_release_spares_the_next_user_of_a_request(endpoints: str, outage: Any) -> None:
+    with lockd.connect(endpoints, lease=LONG) as client, ThreadPoolExecutor(1) as earlier:
+        request = client.lock("loss/shared-request")
+        lost = earlier.submit(request.acquire).result()
+        outage.begin(lost)
+        lost.lost.wait()
+        outage.end()
+        with request as held:
+            with pytest.raises(lockd.LockLost):
+                earlier.submit(request.release).result()
+            held.check()
+
+
+@pytest.mark.parametrize("take", ["acquire", "__enter__"])
+def test_signal_after_the_grant_leaves_no_lock(endpoints: str, take: str) -> None:
+    def interrupt(*_: Any, **__: Any) -> None:
+        raise KeyboardInterrupt
+
+    with lockd.connect(endpoints) as client:
+        request: Any = client.lock("loss/signal")
+        request._keep = interrupt
+        with pytest.raises(KeyboardInterrupt):
+            getattr(request, take)()
+        client.lock("loss/signal", timeout=10).acquire().release()
+
+
+def test_log_handler_that_waits_doesnt_delay_a_loss(endpoints: str, replica: Replica) -> None:
+    class Stuck(logging.Handler):
+        def handle(self, record: logging.LogRecord) -> bool:
+            return resume.wait(60)
+
+    resume, told, handler = threading.Event(), threading.Event(), Stuck()
+    logging.getLogger("lockd").addHandler(handler)
+    try:
+        with lockd.connect(endpoints, lease=6) as client:
+            held = client.lock("loss/handler").acquire()
+            threading.Thread(target=lambda: held.lost.wait() and told.set(), daemon=True).start()
+            replica.pause()
+            try:
+                assert told.wait(30)
+            finally:
+                replica.resume()
+                resume.set()
+    finally:
+        logging.getLogger("lockd").removeHandler(handler)
+
+
+def test_forgotten_asyncio_cell_keeps_its_lock(endpoints: str) -> None:
+    async def work() -> None:
+        held = weakref.ref(await lockd.aio.connect(endpoints).lock("loss/forgotten").acquire())
+        for _ in range(3):
+            await asyncio.sleep(0.6)
+            gc.collect()
+        found = held()
+        assert found is not None
+        await found.release()
 
     asyncio.run(work())
 

@@ -118,6 +118,11 @@ class Holding:
         """A lock that is no longer certain to be held."""
         return next((held for held in self._members if held.valid_for == 0), None)
 
+    def _abandon(self) -> None:
+        """Gives the locks back without waiting, because the program never got this object."""
+        for lock in self._leave_all()[0]:
+            acquire.give_up(lock)
+
     def _leave_all(self) -> Tuple[List[acquire.Lock], Optional[LockLost]]:
         """The locks that are to be released, and why one was lost before."""
         locks, problem = [], None
@@ -383,16 +388,11 @@ def _own_lock(session: core.Session, path: bytes, guard: Guard) -> Optional[Gran
         for locks in () if user is None else (session.by_user, session.by_requester):
             held = locks.get((path, id(user)))
             if held is not None and held._lock is not None and held._belongs_to(user, moment):
-                return cast(Grant, held) if _acts_for(user) else None
+                # A task that runs beside its parent, such as a server's handler, would end the lock
+                # behind the parent's back.
+                is_own = user is current_user() or tasks.acts_for(user, current_user())
+                return cast(Grant, held) if is_own else None
     return None
-
-
-def _acts_for(parent: object) -> bool:
-    """A task that runs beside its parent, such as a server's handler, would end the lock behind the
-    parent's back.  A thread inherits a context only on purpose, as from asyncio.to_thread()."""
-    child = current_user()
-    return (child is waiting.current_user() or not hasattr(parent, "add_done_callback")
-            or tasks.waits_for(parent, child))
 
 
 def deleting(session: core.Session, name: str, guard: Guard, native: Any) -> ContextManager[None]:

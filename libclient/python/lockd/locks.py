@@ -41,8 +41,14 @@ class Request(RequestBase[B]):
         Raises: NotAcquired, LockLost, Conflict, NotFound, Denied, Unavailable, OutcomeUnknown and
         Invalid, as lock() explains."""
         self._take()
+        held = None
         try:
-            return self._keep(self._ask(), is_block=False)
+            held = self._ask()
+            return self._keep(held, is_block=False)
+        except BaseException:  # A signal handler may have raised.
+            if held is not None:
+                held._abandon()
+            raise
         finally:
             self._free()
 
@@ -57,9 +63,13 @@ class Request(RequestBase[B]):
         """Raises: NotAcquired, LockLost, Conflict, NotFound, Denied, Unavailable, OutcomeUnknown
         and Invalid, as lock() explains."""
         self._take()
+        held = None
         try:
-            return self._keep(self._ask().__enter__(), is_block=True)
+            held = self._ask()
+            return self._keep(held.__enter__(), is_block=True)
         except BaseException:
+            if held is not None:
+                held._abandon()
             self._free()
             raise
 

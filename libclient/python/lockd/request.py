@@ -195,6 +195,12 @@ def _is_in_cell(held: Grant, link: Any) -> Steps[bool]:
         return False
 
 
+def _unreleased_user(held: Holding) -> object:
+    """The thread or task that has taken a lock, if it still exists and hasn't released it."""
+    first = held._members[0]
+    return first._user() if first._unreleased and first._outer is None else None
+
+
 class RequestBase(Generic[B]):
     """Common to both kinds of Request.  An object has one lock at a time, unless it is reentrant:
     then it has the levels of any number of threads or tasks."""
@@ -205,6 +211,7 @@ class RequestBase(Generic[B]):
         self._wanted = wanted
         self._moment = new_moment()
         self._held: Optional[B] = None
+        self._lost: List[B] = []  # Earlier locks, which other threads or tasks have yet to release.
         self._users: Dict[int, object] = {}  # By process: what waits, or is in a block.
         # If reentrant: each level, with its thread or task, and whether it is a block.
         self._levels: Dict[B, Tuple[object, bool]] = {}
@@ -244,6 +251,8 @@ class RequestBase(Generic[B]):
         """Remembers the lock, for release() or the end of the block."""
         held._acquired_for(self._moment)
         if not self._wanted.reentrant:
+            self._lost = [each for each in (*self._lost, self._held) if each is not None
+                          and _unreleased_user(each) not in (None, current_user())]
             self._held = held
             return held
         if not is_block:
@@ -261,6 +270,7 @@ class RequestBase(Generic[B]):
         """The lock for release()."""
         self._forget_released()
         own = [held for held, (user, _) in self._levels.copy().items() if user is current_user()]
+        own += [held for held in self._lost if _unreleased_user(held) is current_user()]
         held = own[-1] if own else self._held
         if held is None:
             by = " by this thread or task" if self._wanted.reentrant else ""

@@ -9,27 +9,74 @@ from __future__ import annotations
 
 import contextlib
 import functools
-from typing import Any, List
+import sys
+import time
+from typing import Any, Iterator, List, Optional
+
+# A job on a thread may begin before its task awaits it.  These are the pauses for that.
+_PAUSES, _PAUSE = 500, 0.002
 
 
-def waits_for(waiter: object, task: object) -> bool:
-    """Whether the end of an asyncio task would wake another, directly or through gather(),
+def waiters(task: object) -> Iterator[Any]:
+    """Yields an asyncio future, and then all that its end would wake, directly or through gather(),
     shield(), wait(), wait_for(), as_completed(), a TaskGroup or further tasks."""
     futures, seen = [task], {id(task)}
     for future in futures:
-        if future is waiter:
-            return True
+        yield future
         for callback, _ in getattr(future, "_callbacks", None) or ():
             new = {id(each): each for each in _known_to(callback)
                    if hasattr(type(each), "add_done_callback") and id(each) not in seen}
             seen.update(new)
             futures.extend(new.values())
-    return False
+
+
+def acts_for(parent: object, child: Any) -> bool:
+    """Whether a task, or a thread that runs the loop, does nothing but wait for the caller.
+
+    `child` is the caller's task, or else its thread.  A task that consists of one call of this
+    package may have siblings, because the parent has then made that call itself."""
+    asyncio = sys.modules.get("asyncio")
+    work = child if hasattr(type(child), "add_done_callback") else _future_of_job()
+    if asyncio is None or work is None:
+        return False
+    around = list(waiters(work))
+    waiter = parent if hasattr(type(parent), "add_done_callback") else next(
+        filter(_ends_the_loop, around), None)
+    if waiter not in around:
+        return False
+    frame = getattr(work.get_coro(), "cr_frame", None) if work is child else None
+    if frame is not None and frame.f_globals.get("__name__", "").startswith("lockd."):
+        return True
+    return all(task in around or waiter not in waiters(task)
+               for task in asyncio.all_tasks(work.get_loop()))
+
+
+def _ends_the_loop(task: Any) -> bool:
+    return any("run_until_complete" in getattr(callback, "__qualname__", "")
+               for callback, _ in getattr(task, "_callbacks", None) or ())
+
+
+def _future_of_job() -> Optional[Any]:
+    """On a thread of asyncio.to_thread(): the future that its task awaits."""
+    frame: Any = sys._getframe()
+    while frame is not None and frame.f_globals.get("__name__") != "concurrent.futures.thread":
+        frame = frame.f_back
+    job = None
+    while frame is not None and job is None:
+        job, frame = getattr(frame.f_locals.get("self"), "future", None), frame.f_back
+    for _ in range(0 if job is None else _PAUSES):
+        for callback in list(getattr(job, "_done_callbacks", ())):
+            for future in _known_to(callback):
+                if hasattr(type(future), "get_loop") and any(
+                        hasattr(each, "get_coro") for each in waiters(future)):
+                    return future
+        time.sleep(_PAUSE)
+    return None
 
 
 def _known_to(callback: Any) -> List[object]:
     owner = getattr(callback, "__self__", None)
-    known = [owner, getattr(owner, "_parent_task", None)]
+    known = [owner, getattr(owner, "_on_completed_fut", None)]  # That a TaskGroup's exit awaits.
     known += getattr(callback, "__defaults__", None) or ()
     if isinstance(callback, functools.partial):
         known += callback.args

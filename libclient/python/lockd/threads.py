@@ -21,7 +21,7 @@ from lockd.errors import Error, Unavailable, error_of, text_of
 from lockd.exits import close_at_exit
 from lockd.options import Options, new_client
 from lockd.session import CLOSED, Changes, SessionCallback, SessionStatus, report, status_of
-from lockd.waiting import Inbox, Mutex, WeakBag, aside, sleep, spawn, start_thread
+from lockd.waiting import Inbox, Mutex, WeakBag, sleep, spawn, start_thread
 from lockd.written import Written
 
 if TYPE_CHECKING:
@@ -123,25 +123,37 @@ class Opening:
         raise AssertionError("a session opens in one step")
 
 
-class Reporter:
-    """Calls `on_session` for one status after the other, and never on the caller's thread."""
+class CallQueue:
+    """Calls one function after the other, and never on the caller's thread.  The program's
+    callbacks and log handlers may wait, but the thread that reports lost locks must not."""
 
-    def __init__(self, callback: SessionCallback) -> None:
-        self.changes = Changes()
-        self._callback = callback
-        self._queue: Deque[SessionStatus] = collections.deque()
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._queue: Deque[Callable[[], None]] = collections.deque()
         self._running = Mutex()
 
-    def tell(self, statuses: List[SessionStatus]) -> None:
-        self._queue.extend(statuses)
-        if statuses and not green.is_stopped():  # Python would end the callback halfway.
-            with contextlib.suppress(RuntimeError):  # The next change tries again.
-                spawn(self._drain, "lockd-session")
+    def add(self, functions: List[Callable[[], None]]) -> None:
+        self._queue.extend(functions)
+        if functions and not green.is_stopped():  # Python would end the function halfway.
+            with contextlib.suppress(RuntimeError):  # The next call tries again.
+                spawn(self._drain, self._name)
 
     def _drain(self) -> None:
         with self._running:
             while self._queue:
-                report(self._callback, self._queue.popleft())
+                self._queue.popleft()()
+
+
+class Reporter:
+    """Calls `on_session` for one status after the other."""
+
+    def __init__(self, callback: SessionCallback) -> None:
+        self.changes = Changes()
+        self._callback = callback
+        self._calls = CallQueue("lockd-session")
+
+    def tell(self, statuses: List[SessionStatus]) -> None:
+        self._calls.add([functools.partial(report, self._callback, each) for each in statuses])
 
 
 class Link:
@@ -350,11 +362,12 @@ class Link:
         """What the thread does."""
         callback = self.options.on_session
         reporter = None if callback is None else Reporter(callback)
+        lines = CallQueue("lockd-log")
         left: Optional[float] = None
         while not self.closed:
             news = self.inbox.take(left)
             if news is not None and news.kind == lib.NEWS_LOG:
-                aside(log_line(news))
+                lines.add([log_line(news)])
             session = self._session
             left = session.end_if_due() if session is not None else None
             if reporter is not None:

@@ -7,10 +7,11 @@ import asyncio
 import contextlib
 import logging
 import threading
+import weakref
 from types import TracebackType
 from typing import Any, Optional, Sequence, Type, TypeVar
 
-from lockd import acquire, core
+from lockd import acquire, core, tasks
 from lockd.aio import cancel
 from lockd.aio.loop import Link
 from lockd.errors import LockLost, Unavailable
@@ -59,6 +60,7 @@ class Block(Holding):
 
     _link: Link
     _task: Optional[asyncio.Task[Any]] = None  # That runs the block.
+    _waiters: Sequence[weakref.ref[Any]] = ()  # The tasks that waited for it to enter the block.
     _cancels = 0  # Of the task, before the block.
     _cancelled_by: Optional[Held] = None
 
@@ -83,6 +85,10 @@ class Block(Holding):
     def _cancel(self, lost: Held) -> None:
         if self._task is None or self._cancelled_by is not None or self._link.loop.is_closed():
             return
+        for waiter in self._waiters:  # An AsyncExitStack may have entered it within gather().
+            task = waiter()
+            if self._task.done() and task is not None:
+                self._task, self._cancels = task, _cancels(task)
         if not (self._link.closed and self._task is asyncio.current_task()):
             self._cancelled_by = lost
             self._task.cancel()
@@ -110,6 +116,8 @@ class Block(Holding):
         self._enter()
         self._task = asyncio.current_task()
         self._cancels = _cancels(self._task)
+        self._waiters = [weakref.ref(each) for each in tasks.waiters(self._task)
+                         if isinstance(each, asyncio.Task)]
         return self
 
     async def __aexit__(self, kind: Optional[Type[BaseException]], error: Optional[BaseException],
@@ -128,10 +136,10 @@ class Block(Holding):
             lost = problem
         except Unavailable:
             pass  # The block's work is done, and the exception would invite a retry.
+        if others:  # The program or an outer block has cancelled the task, too.
+            raise asyncio.CancelledError from lost
         if lost is None or isinstance(error, LockLost):
             return
-        if others:  # The program has cancelled the task, too.
-            raise asyncio.CancelledError from lost
         if error is None or isinstance(error, Exception) or (
                 cause is not None and isinstance(error, asyncio.CancelledError)):
             raise lost from error

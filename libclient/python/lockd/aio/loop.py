@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
+PIN = 1.0  # A forgotten cell stays open for up to this many seconds after its last lock.
+
 
 class Link:
     """The client of one event loop."""
@@ -48,6 +50,7 @@ class Link:
         self._session: Optional[Session] = None
         self._opening: Optional[asyncio.Task[None]] = None
         self._timer: Optional[asyncio.TimerHandle] = None
+        self._pin: Optional[asyncio.TimerHandle] = None  # Keeps this object while it has locks.
         self._descriptor = lib.lockd_fd(self.client.pointer)
         # Neither the loop nor the finalizer keeps this object, as a program may forget to close it.
         self._itself = weakref.ref(self)
@@ -107,6 +110,13 @@ class Link:
         """Arranges for the lock to end when the session is about to end."""
         session.holders.add(holder)
         session.end_if_due()  # The timer may already belong to the next session.
+        if self._pin is None:
+            self._pin_while_held()
+
+    def _pin_while_held(self) -> None:
+        """A program may drop its last reference after acquire(), and still rely on the lock."""
+        is_held = self._session is not None and self._session.holders
+        self._pin = self.loop.call_later(PIN, self._pin_while_held) if is_held else None
 
     async def close(self) -> None:
         """Ends the session, which gives back its locks, and all waits."""
@@ -127,8 +137,8 @@ class Link:
                 await self._wait([lambda note: lib.lockd_session_close_async(
                     pointer, milliseconds(timeout), ANSWERED, note)])
         finally:
-            if self._timer is not None:
-                self._timer.cancel()
+            for timer in filter(None, (self._timer, self._pin)):
+                timer.cancel()
             self.loop.remove_reader(self._descriptor)
             self._finalizer.detach()
             self._ended = True
