@@ -419,9 +419,13 @@ CODING void code_request(struct coder *k, struct lease_command *c)
 /* All but the length at the beginning. */
 CODING void code_command(struct coder *k, struct lease_command *c)
 {
+    enum { CAPS_HISTORY = 0x80 };
     const unsigned version = code_u8(k, lease_command_version(c), LEASE_COMMAND_VERSION);
     ASSIGN(k, c->versions_back, LEASE_COMMAND_VERSION - version);
-    CODE_U8(k, c->type, UINT8_MAX);
+    const unsigned flag = version >= LEASE_VERSION_STEPS ? CAPS_HISTORY : 0;
+    const unsigned type = code_u8(k, (unsigned)c->type | (c->caps_history ? flag : 0), UINT8_MAX);
+    ASSIGN(k, c->type, type & ~flag);
+    ASSIGN(k, c->caps_history, (type & flag) != 0);
     CODE_NUMBER(k, c->session);
     k->malformed |= version < LEASE_VERSION_MIN || !is_known(version, c->type) ||
                     (c->session != 0 && is_sessionless(c->type));

@@ -9,7 +9,8 @@
  *     [ u64 request id | u64 acknowledged up to | u8 count, ranges | ]
  *     u8 length, principal | arguments by type
  *
- * `session` is 0 for one-shot commands. They have no request id and acknowledge nothing.
+ * `session` is 0 for one-shot commands. They have no request id and acknowledge nothing. The
+ * highest bit of `type` is `caps_history`.
  *
  * An entry that can't be decoded stops the replica. Each command was checked before it was
  * proposed, so the entry comes from a newer version or is damaged in a way that no checksum
@@ -94,6 +95,8 @@ struct lease_command {
 
     uint8_t versions_back; /* Its version is LEASE_COMMAND_VERSION less this number. Not 0 in a
                             * cell in which some members run an older build. */
+    bool caps_history;     /* Replicas lack space, so its events displace old ones. From
+                            * LEASE_VERSION_STEPS on. */
 
     /* (session, request) identifies a request, which takes effect at most once. Once the client
      * has acknowledged its outcome, the outcome is deleted and the request is never executed

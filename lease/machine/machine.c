@@ -382,7 +382,7 @@ void lease_apply(struct lease_state *l, const struct lease_at *at,
     l->revision_raised = false;
     l->counters_changed = false;
     l->event_appended = false;
-    l->history_room = max_of(l->counts.history_bytes, lease_history_bytes_max(l));
+    l->history_room = history_room_for(l, command->caps_history);
 
     *ret_result = (struct lease_result){.slot = at->slot, .position = at->position};
     if (command->session == 0) {

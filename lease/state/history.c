@@ -30,6 +30,7 @@
 #include "lease/state/acl_history.h"
 #include "lease/group/internal.h"
 #include "paxos/base/hash.h"
+#include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
 
 /* ---------------------------------------------------------------- encoding */
@@ -441,6 +442,15 @@ void history_make_room(struct lease_state *l)
 uint64_t lease_history_bytes_max(const struct lease_state *l)
 {
     return l->counters.history_bytes != 0 ? l->counters.history_bytes : l->limits.history_bytes;
+}
+
+/* A cap at the exact size would fall with each chunk that is deleted. */
+uint64_t history_room_for(const struct lease_state *l, bool is_capped)
+{
+    enum { CAP_STEP = 1024 * 1024 };
+    const uint64_t size = l->counts.history_bytes, max = lease_history_bytes_max(l);
+    const uint64_t cap = (max_of(size, 1) + CAP_STEP - 1) / CAP_STEP * CAP_STEP;
+    return max_of(size, is_capped ? min_of(cap, max) : max);
 }
 
 void history_shrink(struct lease_state *l)

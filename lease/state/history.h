@@ -64,6 +64,9 @@ void history_end_command(struct lease_state *l);
  * this. An older command must not read history afterwards, or its result would change. */
 void history_make_room(struct lease_state *l);
 
+/* The size that history may have after the next command; see `caps_history` of a command. */
+uint64_t history_room_for(const struct lease_state *l, bool is_capped);
+
 /* Drops events beyond the size of history, but in one entry no more chunks than it has steps. */
 void history_shrink(struct lease_state *l);
 

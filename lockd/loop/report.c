@@ -6,6 +6,7 @@
 
 #include "lockd/os/clock.h"
 #include "lockd/os/trace.h"
+#include "paxos/base/min_max.h"
 
 #include <errno.h>
 #include <string.h>
@@ -43,9 +44,13 @@ bool loop_report_free(struct loop *l, enum paxos_shortage low, enum paxos_shorta
     return ((l->shortages ^ before) & low) != 0;
 }
 
-static void check_space(struct loop *l, uint64_t free_bytes)
+/* A cell can't refuse to unpack a directory that it has received, so that space counts as used.
+ * Unpacking may take half of the reserve. */
+void loop_check_space(struct loop *l)
 {
     const uint64_t reserve = (uint64_t)l->config->disk_reserve_mib << 20;
+    const uint64_t promised = l->unpack_bytes - min_of(l->unpack_bytes, reserve / 2);
+    const uint64_t free_bytes = l->free_disk - min_of(l->free_disk, promised);
     if (loop_report_free(l, PAXOS_DISK_LOW, PAXOS_DISK_CRITICAL, free_bytes, /* reusable= */ 0,
                          reserve)) {
         const bool low = (l->shortages & PAXOS_DISK_LOW) != 0;
@@ -126,7 +131,8 @@ void loop_take_report(struct loop *l)
         writer_read_done(read);
     }
     if (report->free_bytes != UINT64_MAX) {
-        check_space(l, report->free_bytes);
+        l->free_disk = report->free_bytes;
+        loop_check_space(l);
         service_set_tight_disk(l->service, report->tight);
     }
     if (report->dropped_snapshot) {

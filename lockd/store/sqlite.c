@@ -36,6 +36,7 @@ enum {
     WAL_BUSY_BYTES = 4 * 1024 * 1024,
     WAL_IDLE_BYTES = 1024 * 1024,
     WAL_RESERVE_BYTES = 16 * 1024 * 1024,
+    GARBAGE_STEPS_MAX = 16, /* In one pass.  A step deletes up to 1 MiB. */
     DISK_TIGHT_BYTES = 256 * 1024 * 1024,
     GARBAGE_EVERY = 8, /* Calls of store_maintain() for each deletion, while busy. */
 };
@@ -471,6 +472,27 @@ void store_size_cache(struct store *store, bool large)
     }
 }
 
+static uint64_t free_page_bytes(struct store *store)
+{
+    sqlite3_stmt *stmt = store->stmt[STMT_FREELIST];
+    const uint64_t pages = sqlite3_step(stmt) == SQLITE_ROW ? store_column_u64(stmt, 0) : 0;
+    sqlite3_reset(stmt);
+    return pages * STORE_PAGE;
+}
+
+/* The file never shrinks, so it must not grow into the WAL's reserve while it contains garbage.
+ * The log that follows a snapshot arrives faster than single steps delete the old state. */
+static bool delete_garbage(struct store *store)
+{
+    const bool is_nearly_full = store->disk_free_bytes < 4 * (uint64_t)WAL_RESERVE_BYTES;
+    bool good = store_delete_garbage(store);
+    for (int step = 1; good && is_nearly_full && store->has_garbage && step < GARBAGE_STEPS_MAX &&
+                       free_page_bytes(store) < WAL_RESERVE_BYTES; step++) {
+        good = store_delete_garbage(store);
+    }
+    return good;
+}
+
 enum store_rc store_maintain(struct store *store, bool idle)
 {
     assert(store->mode == STORE_SERVE);
@@ -482,12 +504,13 @@ enum store_rc store_maintain(struct store *store, bool idle)
     }
     /* A snapshot that begins again must reuse the space of the abandoned one. */
     const bool receiving = store->receiving.copy != 0;
+    const bool is_urgent = receiving || store_is_tight(store);
     const bool due =
-        store->has_garbage && (idle || receiving || ++store->passes % GARBAGE_EVERY == 0);
+        store->has_garbage && (idle || is_urgent || ++store->passes % GARBAGE_EVERY == 0);
     if (due && store_watch_length(store) != STORE_OK) {
         return STORE_IO;
     }
-    if (due && !store_delete_garbage(store)) {
+    if (due && !delete_garbage(store)) {
         store->failed = true;
         (void)store_fail_sqlite(store, "clearing away");
         return STORE_IO;
@@ -511,14 +534,6 @@ enum store_rc store_settle(struct store *store)
         return STORE_IO;
     }
     return store_has_room(store) ? store_restart_wal(store, /* truncate= */ true) : STORE_OK;
-}
-
-static uint64_t free_page_bytes(struct store *store)
-{
-    sqlite3_stmt *stmt = store->stmt[STMT_FREELIST];
-    const uint64_t pages = sqlite3_step(stmt) == SQLITE_ROW ? store_column_u64(stmt, 0) : 0;
-    sqlite3_reset(stmt);
-    return pages * STORE_PAGE;
 }
 
 uint64_t store_free_bytes(struct store *store)

@@ -20,6 +20,7 @@ enum {
     SMALL_SESSIONS_MAX = 256 * 1024,     /* Sessions of this size never count as the cause. */
     SMALL_LOCAL_MAX = 2 * 1024 * 1024,   /* The same for watches, caches or connections. */
     OPERATOR_FREE_MIN = 4 * 1024 * 1024, /* With less free memory, no operator writes either. */
+    MANY_HOLDINGS = 4096, /* A session with this many locks and handles could fill the disks. */
 };
 
 #define TOO_MANY_NODES                                                                         \
@@ -29,6 +30,9 @@ enum {
 #define TOO_MANY_SESSIONS                                                                      \
     "replicas have little memory left, and the sessions and locks of this client's principal " \
     "use much of it; release locks or close sessions, or see `lockctl health`"
+#define TOO_MANY_HOLDINGS                                                                      \
+    "disks of the cell are nearly full, and this session has thousands of locks or open "      \
+    "nodes; release some, or see `lockctl health`"
 
 /* ------------------------------------------------------------------- users */
 
@@ -227,9 +231,21 @@ static bool enlarges_session(const struct service *s, const struct wire_request 
                : !any_operation(s, request, deletes_or_revokes);
 }
 
+static bool holds_many(const struct service *s, const struct wire_request *request)
+{
+    struct lease_session session;
+    return lease_session_get(s->state, request->session, &session) &&
+           (uint64_t)session.held + session.waiting + session.opens >= MANY_HOLDINGS;
+}
+
 bool shortage_refuses(struct service *s, const struct wire_request *request,
                       unsigned forbidding)
 {
+    if ((s->cell_shortages & PAXOS_DISK_CRITICAL) != 0 && holds_many(s, request) &&
+        enlarges_session(s, request)) {
+        reply_to(s, request, SERVICE_LOW_SPACE)->detail = TOO_MANY_HOLDINGS;
+        return true;
+    }
     if ((s->cell_shortages & forbidding & DISK) != 0) {
         reply_to(s, request, SERVICE_LOW_SPACE);
         return true;

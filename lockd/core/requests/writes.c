@@ -154,6 +154,7 @@ static bool build(struct service *s, const struct wire_request *request, struct 
 {
     encode_command(request, path, ret_command);
     ret_command->versions_back = s->versions_back;
+    ret_command->caps_history = s->cell_shortages != 0; /* Locks and deletions aren't refused. */
     enum service_outcome outcome = SERVICE_DONE;
     struct bytes refused = request->guard.path;
     if (!guard_path(s, &request->guard, &ret_command->guard)) {

@@ -4,14 +4,17 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import re
 import select
+import shutil
 import socket
 import struct
 import time
 
 from harness.cell import PREVIOUS, SANITIZED, Cell
 from harness.console import Visitor, without_certificate
+from harness.disk import mount_small, unmount
 from harness.gate import Gate
 from harness.group import IDLE, Group, administrator, look, wait_for_level
 from harness.holding import ended, lockctl, wait_claims
@@ -225,36 +228,53 @@ def _() -> None:
         assert "MiB of memory in each replica of east" in text, text
 
 
+def assert_refuses_a_payload(group: Group, pieces: int, cause: str) -> None:
+    top = directory_in(group, group["east"]).encode()
+    with administrator(group["east"]) as east, administrator(group["west"]) as west:
+        source, target = look(east), look(west)
+
+        def order(step: int, amount: int, ticket: int = 0, data: bytes = b"") -> bytes:
+            encoded = (struct.pack(">BB6QBI", 1, step, target.cell, source.cell, 1, amount,
+                                   ticket, 1, 1, len(top))
+                       + top + struct.pack(">I", len(data)) + data)
+            result = west.connection.call("group.order", timeout=10 * PATIENCE,
+                                          content_base64=base64.b64encode(encoded).decode())
+            return (result["content"].encode() if "content" in result
+                    else base64.b64decode(result["content_base64"]))
+
+        def is_refused() -> bool:
+            ticket, = struct.unpack_from(">Q", order(EXPECT, target.epoch), INCOMING_TICKET)
+            for piece in range(pieces):
+                try:
+                    if order(PIECE, piece, ticket, bytes(262144))[VERDICT] != 0:
+                        return False  # A busy machine made the transfer look abandoned.
+                except RpcError as error:
+                    assert error.name == "overloaded" and cause in error.message, error
+                    return True
+            raise AssertionError("the cell has accepted all pieces")
+
+        wait_for("a piece to be refused", is_refused, 90)
+
+
 @case("a cell accepts no more of a payload than it could unpack", seconds=120)
 def _() -> None:
     with Group("east", "west") as group:
         limit_memory(group["west"])
         form(group)
-        top = directory_in(group, group["east"]).encode()
-        with administrator(group["east"]) as east, administrator(group["west"]) as west:
-            source, target = look(east), look(west)
+        assert_refuses_a_payload(group, 3 * LIMIT_MIB // 2, "memory")  # 3/8 of the limit.
 
-            def order(step: int, amount: int, ticket: int = 0, data: bytes = b"") -> bytes:
-                encoded = (struct.pack(">BB6QBI", 1, step, target.cell, source.cell, 1, amount,
-                                       ticket, 1, 1, len(top))
-                           + top + struct.pack(">I", len(data)) + data)
-                result = west.connection.call("group.order", timeout=10 * PATIENCE,
-                                              content_base64=base64.b64encode(encoded).decode())
-                return (result["content"].encode() if "content" in result
-                        else base64.b64decode(result["content_base64"]))
 
-            def is_refused() -> bool:
-                ticket, = struct.unpack_from(">Q", order(EXPECT, target.epoch), INCOMING_TICKET)
-                for piece in range(3 * LIMIT_MIB // 2):  # Three eighths of the limit.
-                    try:
-                        if order(PIECE, piece, ticket, bytes(262144))[VERDICT] != 0:
-                            return False  # A busy machine made the transfer look abandoned.
-                    except RpcError as error:
-                        assert error.name == "overloaded" and "memory" in error.message, error
-                        return True
-                raise AssertionError("the cell has accepted all pieces")
-
-            wait_for("a piece to be refused", is_refused, 90)
+@case("a cell accepts no more of a payload than its disks could unpack", seconds=120)
+def _() -> None:
+    with contextlib.ExitStack() as stack, Group("east", "west") as group:
+        west = group["west"]
+        stack.callback(shutil.rmtree, west.folder, ignore_errors=True)
+        mount_small(west.replicas[0].folder, mib=400)
+        stack.callback(unmount, west.replicas[0].folder)
+        west.replicas[0].init()
+        west.replicas[0].start()
+        form(group)
+        assert_refuses_a_payload(group, 400, "nearly full")  # A quarter of the disk.
 
 
 main()

@@ -13,10 +13,10 @@ from harness.user import give_away
 SMALL_MIB = 112  # Besides the ballast, this leaves a third more space than the reserve needs.
 
 
-def mount_small(folder):
+def mount_small(folder, mib=SMALL_MIB):
     """Creates the folder and mounts a small file system on it."""
     folder.mkdir()
-    done = subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={SMALL_MIB}m,mode=700", "tmpfs",
+    done = subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={mib}m,mode=700", "tmpfs",
                            folder], capture_output=True, check=False)
     if done.returncode != 0:
         raise Skip("can't mount a small file system: " +

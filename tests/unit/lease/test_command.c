@@ -521,6 +521,20 @@ static void test_older_versions(void **state)
     }
 }
 
+/* Logs of format level 14 have this bit, and older ones never do. */
+static void test_capped_history(void **state)
+{
+    (void)state;
+    uint8_t space[1024];
+    const size_t size = encode(0, space, sizeof space);
+    space[LEASE_COMMAND_HEAD + 1] |= 0x80;
+    struct reader r = reader_over(bytes_of(space, size));
+    struct lease_command command;
+    assert_true(lease_command_decode(&r, &command) && command.caps_history);
+    space[LEASE_COMMAND_HEAD] = LEASE_VERSION_STEPS - 1;
+    assert_false(decodes(space, size));
+}
+
 /* Well-formed in all else, so that the limit alone can refuse it. */
 static void test_label_limit(void **state)
 {

@@ -426,6 +426,30 @@ static void test_configured_size(void **state)
     finish(l, &heap);
 }
 
+/* History grows at most to the next MiB while replicas lack space, and doesn't shrink. */
+static void test_capped(void **state)
+{
+    (void)state;
+    enum { MIB = 1024 * 1024 };
+    static char content[4000];
+    memset(content, 'x', sizeof content - 1);
+    struct heap heap;
+    struct lease_state *l = fixture(&heap, 4 * MIB);
+    struct lease_command write = put("f", content);
+    while (lease_counts(l).history_bytes <= MIB) {
+        must(l, write);
+    }
+    for (int i = 0; i < 1200; i++) {
+        write.caps_history = i < 600;
+        must(l, write);
+        if (i == 599) {
+            assert_in_range(lease_counts(l).history_bytes, 2 * MIB - 13 * 1024, 2 * MIB);
+        }
+    }
+    assert_in_range(lease_counts(l).history_bytes, 3 * MIB, 4 * MIB);
+    finish(l, &heap);
+}
+
 /* With a limit of 0 bytes, there is no history. */
 static void test_no_history(void **state)
 {
@@ -654,6 +678,7 @@ int main(void)
         cmocka_unit_test(test_old_content_deleted),
         cmocka_unit_test(test_floor),
         cmocka_unit_test(test_configured_size),
+        cmocka_unit_test(test_capped),
         cmocka_unit_test(test_no_history),
         cmocka_unit_test(test_one_large_command),
         cmocka_unit_test(test_allocations),
