@@ -25,7 +25,7 @@
 #include "lease/state/lock.h"
 #include "lease/machine/machine.h"
 #include "lease/twophase/internal.h"
-#include "lease/znode/internal.h"
+#include "lease/znode/znode.h"
 #include "lease/state/timer.h"
 #include "paxos/base/min_max.h"
 #include "paxos/base/pure.h"
@@ -92,9 +92,7 @@ void lease_convert_to_new_cell(struct lease_state *l, uint64_t floor, uint64_t e
     /* Before the sessions end, because an expired file is deleted with its last claim. */
     timers_renew(l);
     twophase_restored(l);
-    if (l->znodes != NULL) {
-        znodes_restored(l, floor);
-    }
+    znode_raise_zxid(l, floor);
     end_sessions(l);
     raise_generations(l);
     record_changed(l, &counters->record);

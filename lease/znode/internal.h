@@ -130,9 +130,6 @@ machine_execute machine_znode;
 void znodes_on_session_opened(struct lease_state *l);
 bool znodes_clear_session(struct lease_state *l, uint64_t session);
 
-/* Raises the zxid above all that the lost cell can have used; see lease_convert_to_new_cell(). */
-void znodes_restored(struct lease_state *l, uint64_t floor);
-
 /* For records of the four kinds from RECORD_ZNODES on.  znode_record_size() includes all memory
  * that the record owns. */
 void znode_record_encode(const struct record *record, struct writer *w, struct bytes *ret_tail);

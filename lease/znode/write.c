@@ -21,9 +21,6 @@ enum {
     ACL_ENTRY_BYTES = 16, /* To check this much of an ACL takes as long as one line of a list. */
 };
 
-/* A restored cell skips at least this many zxids. */
-#define ZXIDS_SKIPPED (INT64_C(1) << 32)
-
 /* A client's write while it is executed. */
 struct writing {
     struct lease_state *l;
@@ -453,9 +450,11 @@ bool znodes_clear_session(struct lease_state *l, uint64_t session)
     return node == NULL;
 }
 
-void znodes_restored(struct lease_state *l, uint64_t floor)
+void znode_raise_zxid(struct lease_state *l, uint64_t floor)
 {
     struct znodes *z = l->znodes;
-    z->zxid = (int64_t)max_of((uint64_t)(z->zxid + ZXIDS_SKIPPED), floor);
-    record_changed(l, &z->record);
+    if (z != NULL) {
+        z->zxid = (int64_t)max_of((uint64_t)z->zxid, floor);
+        record_changed(l, &z->record);
+    }
 }

@@ -85,6 +85,9 @@ struct znode_counts {
 
 struct znode_counts znode_counts(const struct lease_state *l);
 
+/* For a restored cell, which must continue above all zxids that the lost cell can have used. */
+void znode_raise_zxid(struct lease_state *l, uint64_t floor);
+
 /* The wall clock from which on a ZNODE_SWEEP deletes something; INT64_MAX: never. */
 int64_t znode_due_ms(const struct lease_state *l);
 

@@ -19,6 +19,7 @@
 
 #include "lease/group/backup.h"
 #include "lease/group/group.h"
+#include "lease/znode/znode.h"
 #include "lockd/core/access/first_admin.h"
 #include "lockd/boot/owner.h"
 #include "lockd/store/backup.h"
@@ -207,6 +208,17 @@ static uint64_t first_revision(const struct recovery *recovery, uint64_t wall_ms
     return max_of(line, revision + rise + hidden_changes(written_ms, wall_ms));
 }
 
+/* The zxid of an imported tree may be far ahead of the line, and keeps that lead.  It must not gain
+ * more, because a later restore of an older backup couldn't know of that. */
+static uint64_t first_zxid(const struct recovery *recovery, uint64_t wall_ms)
+{
+    const uint64_t zxid = (uint64_t)znode_counts(recovery->state).zxid;
+    const uint64_t written_ms = recovery->wall_ms;
+    const bool keeps_lead = written_ms != 0 && written_ms <= wall_ms;
+    const uint64_t rise = keeps_lead ? group_line(wall_ms) - group_line(written_ms) : 0;
+    return zxid + min_of(rise, LEAD_KEPT_MAX) + hidden_changes(written_ms, wall_ms);
+}
+
 /* Turns the state into that of a new cell.  `round` is the highest known round of the old cell.
  * Returns a round above any that the old cell can have reached. */
 static uint64_t start_new_cell(struct recovery *recovery, uint64_t round, uint64_t wall_ms,
@@ -221,6 +233,7 @@ static uint64_t start_new_cell(struct recovery *recovery, uint64_t round, uint64
     ret_cell->revision = lease_position(recovery->state).revision;
     ret_cell->sessions = lease_counts(recovery->state).sessions;
     ret_cell->closed_ms = LEASE_SESSION_MS_MAX;
+    znode_raise_zxid(recovery->state, first_zxid(recovery, wall_ms));
     lease_convert_to_new_cell(recovery->state, first_revision(recovery, wall_ms),
                               round << 16 | NEW_CELL_EPOCH_IDS, LEASE_SESSION_MS_MAX);
     ret_cell->first_revision = lease_position(recovery->state).revision;

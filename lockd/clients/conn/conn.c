@@ -17,6 +17,7 @@
 #include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -226,6 +227,17 @@ static const char *reason_to_close(const struct conn *c, uint64_t now_ms)
     return NULL;
 }
 
+/* A ZooKeeper client on a slow link trusts its session while old replies keep arriving.  Its pings
+ * wait unread meanwhile, so only their number shows that it lives. */
+static void report_unread_pings(struct conn *c)
+{
+    int unread = 0;
+    if (ioctl(c->fd, FIONREAD, &unread) == 0 && unread > 0 && unread != c->unread) {
+        c->all->handler.slow(c->all->handler.context, c->number, /* slow= */ true);
+    }
+    c->unread = unread;
+}
+
 static void on_sweep(struct ev_loop *loop, ev_timer *timer, int events)
 {
     (void)loop;
@@ -241,6 +253,8 @@ static void on_sweep(struct ev_loop *loop, ev_timer *timer, int events)
                 conn_log_refusal(c, now_ms, reason);
             }
             conn_kill(c, reason);
+        } else if (c->zookeeper && c->slow) {
+            report_unread_pings(c);
         } else if (c->state != CONN_SHAKING && c->in_size == 0 && conn_unsent(c) == 0 &&
                    now_ms - c->active_ms > 1000) {
             conn_drop_input(c); /* So ten thousand idle sessions need little memory. */

@@ -181,7 +181,8 @@ struct conns_handler {
     void (*refused)(void *context, uint64_t client, enum operation method,
                     enum wire_error error);
     /* `slow` is true when the client has left more than CONN_EVENTS_PAUSE bytes unread, and
-     * false when it has at most half of that left. */
+     * false when it has at most half of that left.  It is true again whenever a slow ZooKeeper
+     * client has sent input that can't be read yet. */
     void (*slow)(void *context, uint64_t client, bool slow);
     /* The client would be `excess` connections too many, and waits for conns_place().  0: it has
      * got a free place.  If this is NULL, there are no spare places. */

@@ -127,6 +127,7 @@ struct conn {
     bool lacks_place;   /* It, or its link, has only a spare place... */
     bool has_asked;     /* ...and the handler's decision is under way. */
     bool slow;          /* Has much unread output, as reported to handler.slow. */
+    int unread;         /* Of a slow ZooKeeper client: bytes in its socket at the last sweep. */
     bool has_replied;   /* A large reply has been sent. */
     size_t reply_bytes; /* Expected size of a reply that may be large. */
 

@@ -90,6 +90,9 @@ bool zookeeper_slow(struct service *s, uint64_t client, bool slow)
 {
     struct zk_connection *c = zk_connection_find(s, client);
     if (c != NULL) {
+        if (slow && c->slow && c->state == ZK_SERVING) { /* Its pings wait unread. */
+            zk_renew_if_due(s, c);
+        }
         c->slow = slow;
         zk_make_ready(s, c);
     }

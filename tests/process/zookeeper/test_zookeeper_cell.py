@@ -6,6 +6,7 @@ import itertools
 import os
 import pathlib
 import struct
+import time
 
 from harness import zookeeper as zk
 from harness.cell import FIRM, LOCKD, SANITIZED, Cell
@@ -145,6 +146,42 @@ def _():
             assert sorted(new.ok(zk.get_children("/"))) == ["saved", "zookeeper"]
             assert new.ok(zk.create2("/new"))[1].czxid > client.zxid
             check_kinds_survive(new, "/saved")
+
+
+@case("a second restore of a backup continues above the zxid of a recovery in between")
+def _():
+    with Cell(1, zookeeper=True, **FIRM) as cell:
+        replica, backup = cell.start(), cell.folder / "backup"
+        with connect(replica) as client:
+            client.ok(zk.create("/saved"))
+            ok(cell.root("backup", backup))
+        backup.chmod(0o644)
+        zxids = []
+        for command in (("restore", backup), ("recover", "--force"), ("restore", backup)):
+            replica.terminate()
+            if command[0] == "restore":
+                replica.wipe()
+            ok(replica.lockd(*command))
+            replica.start()
+            cell.master()
+            zxids.append(int(zk.word(replica.zookeeper, "srvr").split("Zxid: ")[1].split()[0], 16))
+        assert zxids[0] < zxids[1] < zxids[2] + 60 * 256 * 1000, zxids  # As if a minute had passed.
+
+
+@case("a client whose pings wait behind replies that it hasn't read keeps its session")
+def _():
+    with Cell(zookeeper=True, **FIRM) as cell:
+        master = cell.start()
+        with connect(master) as rival, connect(cell.followers()[0], timeout_ms=4000) as slow:
+            slow.ok(zk.create("/large", bytes(100000)))
+            slow.ok(zk.create("/leader", kind=zk.EPHEMERAL))
+            slow.send(*[zk.get_data("/large")] * 600)
+            for _ in range(2 * slow.timeout_ms // 250):
+                slow.send(zk.ping())
+                time.sleep(0.25)
+            assert rival.call(zk.exists("/leader")).error == zk.OK
+            wait_for("the session to expire without pings",
+                     lambda: rival.call(zk.exists("/leader")).error != zk.OK, 30, 0.25)
 
 
 @case("a quota for the principal zookeeper limits znodes, also at the next master")
