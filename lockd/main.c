@@ -18,6 +18,7 @@
 #include "lockd/boot/paths.h"
 
 #include <argp.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -335,8 +336,19 @@ static int act(const struct arguments *arguments, struct config *config)
     return status;
 }
 
+/* Otherwise a file of the store would take the number of a closed one, and receive the log. */
+static void occupy_standard_files(void)
+{
+    for (int file = STDIN_FILENO; file <= STDERR_FILENO; file++) {
+        if (fcntl(file, F_GETFD) < 0) {
+            (void)open("/dev/null", O_RDWR);
+        }
+    }
+}
+
 int main(int argc, char **argv)
 {
+    occupy_standard_files();
     struct arguments arguments = {0};
     const struct argp argp = {.options = options,
                               .parser = parse,

@@ -11,6 +11,7 @@
 #include "paxos/base/hex.h"
 
 #include <assert.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -29,12 +30,17 @@ struct event_rate {
     uint64_t suppressed;
 };
 
-enum { RATES = 64 };
+enum {
+    RATES = 64,
+    READER_MS = 50, /* How long a line waits for room in a pipe, a socket or a terminal. */
+};
 
 static enum trace_level level_shown = TRACE_INFO;
 static atomic_uint_least64_t counts[TRACE_DEBUG + 1];
 static struct event_rate rates[RATES];
 static pthread_mutex_t rates_lock = PTHREAD_MUTEX_INITIALIZER;
+static uint64_t dropped; /* Lines since the last one that was written.  Under `output_lock`. */
+static pthread_mutex_t output_lock = PTHREAD_MUTEX_INITIALIZER;
 
 const char *trace_level_name(enum trace_level level)
 {
@@ -205,8 +211,9 @@ static bool goes_to_journal(void)
     return known > 0;
 }
 
-static void emit(uint64_t wall_ms, enum trace_level level, const char *event,
-                 const struct trace_field *fields)
+/* False: the log's reader has stopped reading.  To wait for it would stall the replica. */
+static bool write_line(uint64_t wall_ms, enum trace_level level, const char *event,
+                       const struct trace_field *fields)
 {
     static const char priorities[][4] = {"<3>", "<4>", "<6>", "<7>"}; /* As in syslog(3). */
     char line[3 + TRACE_LINE_MAX];
@@ -216,9 +223,28 @@ static void emit(uint64_t wall_ms, enum trace_level level, const char *event,
         size = 3;
     }
     size += trace_format(line + size, wall_ms, level, event, fields);
+    struct pollfd log = {.fd = STDERR_FILENO, .events = POLLOUT};
+    if (poll(&log, 1, dropped > 0 ? 0 : READER_MS) == 0) {
+        return false;
+    }
     /* If the log can't be written, go on serving. */
     const ssize_t written = write(STDERR_FILENO, line, size);
     (void)written;
+    return true;
+}
+
+static void emit(uint64_t wall_ms, enum trace_level level, const char *event,
+                 const struct trace_field *fields)
+{
+    pthread_mutex_lock(&output_lock);
+    const struct trace_field count[] = {trace_number("lines", dropped), {.key = NULL}};
+    if (dropped > 0 && write_line(wall_ms, TRACE_WARN, "log.dropped", count)) {
+        dropped = 0;
+    }
+    if (dropped > 0 || !write_line(wall_ms, level, event, fields)) {
+        dropped++;
+    }
+    pthread_mutex_unlock(&output_lock);
 }
 
 uint64_t trace_count(enum trace_level level)

@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """The log of a replica: who got and lost which lock, and priorities for journald."""
 
+import fcntl
+import os
 import re
+import time
 
 from harness.cell import Cell, shared_cell
 from harness.sessions import open_doomed
@@ -42,6 +45,40 @@ def _():
             for line in replica.log().splitlines():
                 prefix, level = re.match(r"(<\d>)?\d{4}-\d\d-\d\dT\S+ (\w+) ", line).groups()
                 assert prefix == ({"info": "<6>", "warn": "<4>"}[level] if to_journal else None)
+
+
+@case("a replica serves while nothing reads its log, and then counts the lines that it dropped")
+def _():
+    with Cell(count=1) as cell:
+        cell.init()
+        replica, pipe = cell.replicas[0], cell.folder / "pipe"
+        os.mkfifo(pipe)
+        pipe.chmod(0o666)
+        with open(pipe, "r+b", buffering=0) as reader:
+            fcntl.fcntl(reader, fcntl.F_SETPIPE_SZ, 4096)
+            replica.start(under=("sh", "-c", f'exec "$@" 2>{pipe}', "sh"))
+            cell.restrict()
+
+            def open_session():
+                with replica.connect() as connection:
+                    connection.call("session.open", label="x" * 100)
+
+            for _ in range(60):
+                open_session()
+                time.sleep(0.02)  # Each event gets only 20 lines a second.
+            os.set_blocking(reader.fileno(), False)
+            wait_for("the count", lambda: open_session() or re.search(
+                rb"warn  log.dropped lines=[1-9]", reader.read() or b""), every=0.1)
+
+
+@case("no file of the store takes the place of closed standard files")
+def _():
+    with Cell(count=1) as cell:
+        cell.init()
+        replica = cell.replicas[0]
+        replica.start(wait=False, under=("sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh"))
+        wait_for("the replica", lambda: replica.lockctl("status").returncode == 0)
+        assert os.readlink(f"/proc/{replica.process.pid}/fd/2") == "/dev/null"
 
 
 main()
