@@ -546,6 +546,7 @@ void paxos_status(const struct paxos *p, uint64_t now_ms, struct paxos_status *r
                 .durable = p->role == PAXOS_MASTER ? p->peer[i].durable : 0,
                 .disk_ms = p->peer[i].disk_ms,
                 .shortages = p->peer[i].shortages,
+                .awaits_snapshot = p->peer[i].reach != 0,
             };
         }
     }

@@ -453,6 +453,7 @@ struct paxos_peer_status {
                            * replica as master. */
     uint8_t shortages;    /* Bits of enum paxos_shortage, as last reported to this
                            * replica as master. */
+    bool awaits_snapshot; /* It has reported that too, so it can vote for only a few slots. */
 };
 
 struct paxos_status {

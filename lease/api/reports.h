@@ -54,6 +54,8 @@ enum {
           "The answering replica has received a message from this one, or is this one.") \
     FIELD(NUMBER, heard_ms_ago, "heard_ms_ago", LENIENT, \
           "The age of the last message from this replica.", WIRE_WITH(heard)) \
+    FIELD(BOOL, unreachable, "unreachable", OPTIONAL, \
+          "The answering replica has failed to connect to this one for some seconds.") \
     FIELD(BOOL, learner, "learner", OPTIONAL, \
           "The replica has no vote: it is catching up, or is a read replica.") \
     FIELD(BOOL, read_replica, "read_replica", OPTIONAL, \

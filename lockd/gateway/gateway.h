@@ -24,6 +24,9 @@ struct gateway_config {
      * replica's first port.  Returns NULL or "" if the address is unknown. */
     const char *(*client_address)(void *context, paxos_id replica, const char *principal);
 
+    /* See `unreachable` in struct wire_member.  May be NULL itself. */
+    bool (*is_unreachable)(void *context, paxos_id replica);
+
     /* The warning `at`, from 0, for people; NULL: there are no more.  May be NULL itself. */
     const char *(*warning)(void *context, uint32_t at);
 

@@ -68,6 +68,8 @@ static struct wire_member member_of(const struct gateway *g,
                           : status->paxos.disk_stalled_ms;
         shortages = status->shortages;
     } else if (peer != NULL) {
+        out.unreachable = g->config.is_unreachable != NULL &&
+                          g->config.is_unreachable(g->config.context, member->id);
         out.heard = peer->received_ms != 0;
         out.heard_ms_ago = out.heard && status->now_ms > peer->received_ms
                                ? status->now_ms - peer->received_ms

@@ -167,6 +167,12 @@ static const char *client_address(void *context, paxos_id replica, const char *p
     return peers_client_address(l->peers, replica, local ? NULL : &l->addresses[own]);
 }
 
+static bool is_unreachable(void *context, paxos_id replica)
+{
+    const struct loop *l = context;
+    return peers_is_unreachable(l->peers, replica);
+}
+
 static const char *warning(void *context, uint32_t at)
 {
     return loop_warning(context, at);
@@ -509,6 +515,7 @@ static bool open_clients(struct loop *l, char ret_error[CONFIG_ERROR_MAX])
                                            .self = l->config->replica,
                                            .console = l->console_url,
                                            .client_address = client_address,
+                                           .is_unreachable = is_unreachable,
                                            .warning = warning,
                                            .backup_ms_ago = backup_ms_ago,
                                            .group_links = group_links,

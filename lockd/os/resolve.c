@@ -8,7 +8,6 @@
 #include "paxos/base/list.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 struct resolver {
     struct ev_loop *loop;
@@ -44,16 +43,11 @@ static void on_result(struct ev_loop *loop, ev_io *io, int events)
     (void)events;
     struct lookup *l = io->data;
     struct resolver *r = l->resolver;
-    struct address address = {.size = 0};
     if (l->request != NULL) {
         resolve_end(l->request, &l->list, l->error);
         l->request = NULL;
     }
-    if (l->list != NULL) {
-        address.size = l->list->ai_addrlen;
-        memcpy(&address.storage, l->list->ai_addr, l->list->ai_addrlen);
-    }
-    r->done(r->context, l->ticket, l->list == NULL ? l->error : NULL, &address);
+    r->done(r->context, l->ticket, l->list == NULL ? l->error : NULL, l->list);
     lookup_free(l);
 }
 

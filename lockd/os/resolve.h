@@ -6,14 +6,15 @@
 #define LOCKD_OS_RESOLVE_H
 
 #include <ev.h>
-
-#include "lockd/config/address.h"
+#include <netdb.h>
+#include <stdbool.h>
+#include <stdint.h>
 
 struct resolver;
 
 /* `error` is NULL, or the reason why there is no address. */
 typedef void resolver_done(void *context, uint64_t ticket, const char *error,
-                           const struct address *address);
+                           const struct addrinfo *list);
 
 /* NULL: out of memory. */
 struct resolver *resolver_new(struct ev_loop *loop, resolver_done *done, void *context);

@@ -4,6 +4,7 @@
  */
 #include "lockd/peers/peer_internal.h"
 
+#include "lockd/os/clock.h"
 #include "lockd/os/trace.h"
 
 #include <assert.h>
@@ -48,6 +49,7 @@ static const char *on_hello(void *context, const struct hello *hello, enum inbou
     p->clients_count = hello->clients_count;
     p->build = hello->build;
     p->has_hung_up = false;
+    p->failing_ms = p->failing_ms != 0 ? clock_boottime_ms() : 0; /* It may have been down. */
     if (proof != INBOUND_PLAIN) {
         peer_link_upgrade(p);
     }
@@ -321,6 +323,13 @@ static const char *address_for(const struct hello_client *clients, uint32_t coun
         }
     }
     return "";
+}
+
+bool peers_is_unreachable(struct peers *all, paxos_id id)
+{
+    const struct peer *p = peer_find(all, id);
+    return p != NULL && p->failing_ms != 0 &&
+           clock_boottime_ms() - p->failing_ms > PEER_CONNECT_MS + PEER_BACKOFF_MS_MAX;
 }
 
 const char *peers_client_address(const struct peers *all, paxos_id id,

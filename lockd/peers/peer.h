@@ -112,6 +112,9 @@ void peers_redial(struct peers *all);
 /* Whether the member had a read-only certificate when it last connected to this replica. */
 bool peers_is_read_only(struct peers *all, paxos_id id);
 
+/* Whether this replica has failed to connect to the member for some seconds. */
+bool peers_is_unreachable(struct peers *all, paxos_id id);
+
 /* Lists the members that are not connected with TLS yet.  False: all must use it. */
 bool peers_without_tls(const struct peers *all, char *ret_list, size_t size);
 

@@ -39,6 +39,8 @@ struct peer {
     /* The fields below belong to peer_link.c. */
     enum peer_state state;
     struct address resolved; /* What was dialed last. */
+    bool is_guess;           /* The peer's name has other addresses, and this one may be unused. */
+    uint64_t failing_ms;     /* Since when dialing fails; 0: the last attempt has succeeded. */
     int fd;       /* CONNECTING and later states; else -1. */
     struct tls_stream *tls; /* NULL: the connection is plain. */
     bool plain; /* Seems to have no TLS: connect without it next time, if that is allowed. */
@@ -88,6 +90,6 @@ void peer_link_revoke(struct peer *p, const struct tls_context *context);
 
 /* For the resolver.  `context` is the struct peers, `ticket` the id of the peer. */
 void peer_link_resolved(void *context, uint64_t ticket, const char *error,
-                        const struct address *address);
+                        const struct addrinfo *list);
 
 #endif

@@ -125,6 +125,7 @@ static bool line_denies_membership(const char *line)
 static void on_dial_failed(struct peer *p, const char *reason)
 {
     assert(p->state != PEER_CONNECTED);
+    p->failing_ms = p->failing_ms != 0 ? p->failing_ms : clock_boottime_ms();
     if (strncmp(p->failure, reason, sizeof p->failure - 1) != 0) {
         snprintf(p->failure, sizeof p->failure, "%s", reason);
         trace_event(TRACE_WARN, "peer.unreachable", trace_number("replica", p->id),
@@ -140,7 +141,7 @@ static void on_dial_failed(struct peer *p, const char *reason)
 static void on_dial_error(struct peer *p, int error)
 {
     on_dial_failed(p, strerror(error));
-    if (error == ECONNREFUSED) {
+    if (error == ECONNREFUSED && !p->is_guess) {
         p->all->handler.gone(p->all->handler.context, clock_boottime_ms(), p->id);
     }
 }
@@ -303,6 +304,7 @@ static void on_connected(struct peer *p)
     p->state = PEER_CONNECTED;
     p->plain = false;
     p->failure[0] = '\0';
+    p->failing_ms = 0;
     p->connected_ms = p->progress_ms = clock_boottime_ms();
     trace_event(p->refusal[0] == '\0' ? TRACE_INFO : TRACE_DEBUG, "peer.connected",
                 trace_number("replica", p->id), trace_text("address", p->address),
@@ -387,8 +389,25 @@ static void dial(struct peer *p)
     }
 }
 
+/* Dials the address that has worked, and after a failure the next one of the name. */
+static void connect_to_one(struct peer *p, const struct addrinfo *list)
+{
+    const struct addrinfo *last = list;
+    while (last != NULL && (last->ai_addrlen != p->resolved.size ||
+                            memcmp(last->ai_addr, &p->resolved.storage, p->resolved.size) != 0)) {
+        last = last->ai_next;
+    }
+    const bool has_worked = last != NULL && p->failing_ms == 0;
+    const struct addrinfo *next = last != NULL && last->ai_next != NULL ? last->ai_next : list;
+    const struct addrinfo *chosen = has_worked ? last : next;
+    struct address address = {.size = chosen->ai_addrlen};
+    memcpy(&address.storage, chosen->ai_addr, chosen->ai_addrlen);
+    p->is_guess = !has_worked && list->ai_next != NULL;
+    connect_to(p, &address);
+}
+
 void peer_link_resolved(void *context, uint64_t ticket, const char *error,
-                        const struct address *address)
+                        const struct addrinfo *list)
 {
     struct peer *p = peer_find(context, (paxos_id)ticket);
     if (p == NULL) {
@@ -398,7 +417,7 @@ void peer_link_resolved(void *context, uint64_t ticket, const char *error,
     if (error != NULL) {
         on_dial_failed(p, error);
     } else {
-        connect_to(p, address);
+        connect_to_one(p, list);
     }
 }
 

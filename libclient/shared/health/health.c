@@ -288,6 +288,75 @@ static void add_cell(struct health *h, const struct wire_status *master,
     }
 }
 
+static bool is_voter_in_contact(const struct wire_status *master, uint64_t id)
+{
+    for (uint32_t i = 0; i < master->members_count; i++) {
+        if (master->members[i].id == id) {
+            return !master->members[i].learner && !health_is_silent(master, &master->members[i]);
+        }
+    }
+    return false;
+}
+
+/* Returns a voter that the master reaches, but the voter with this status doesn't; else NULL.  The
+ * two need that link only when the master fails. */
+static const struct wire_member *broken_link(const struct wire_status *master,
+                                             const struct wire_status *status)
+{
+    const bool is_voter = health_same_text(status->cell_id, master->cell_id) &&
+                          is_voter_in_contact(master, status->replica);
+    for (uint32_t i = 0; is_voter && i < status->members_count; i++) {
+        if (status->members[i].unreachable && is_voter_in_contact(master, status->members[i].id)) {
+            return &status->members[i];
+        }
+    }
+    return NULL;
+}
+
+/* A recovery or a restore gives a cell a new id, so the old and the new cell can both serve.  In a
+ * group, the map admits only one of them. */
+static bool is_rival(const struct wire_status *master, const struct wire_status *status)
+{
+    return status->serving && health_same_text(status->cell, master->cell) &&
+           !health_same_text(status->cell_id, master->cell_id) && master->group.size == 0 &&
+           status->group.size == 0;
+}
+
+/* Returns the start of the summary for a fault that the master's own status doesn't show, or "". */
+static const char *hidden_fault(const struct wire_status *master,
+                                const struct health_answer *answers, size_t count)
+{
+    const char *fault = "";
+    for (size_t i = 0; i < count; i++) {
+        const struct wire_status *status = answers[i].status;
+        if (status != NULL && is_rival(master, status)) {
+            return "two cells of this name serve; ";
+        }
+        if (status != NULL && broken_link(master, status) != NULL) {
+            fault = "a link between replicas needs repair; ";
+        }
+    }
+    return fault;
+}
+
+static void add_hidden_fault(struct health *h, const struct wire_status *master,
+                             const struct health_answer *answer)
+{
+    const struct wire_member *m = broken_link(master, answer->status);
+    if (is_rival(master, answer->status)) {
+        health_add(h, 0,
+                   "%s is the master of a second cell of this name, with the id %.*s, and both "
+                   "grant the same locks: stop all replicas of one of the two cells",
+                   answer->endpoint, health_width(answer->status->cell_id),
+                   answer->status->cell_id.chars);
+    } else if (m != NULL) {
+        health_add(h, answer->status->replica,
+                   "can't connect to replica %" PRIu64 " at %.*s, so the two may not replace a "
+                   "failed master: check the firewall, and peer.unreachable in its log",
+                   m->id, health_width(m->peer), m->peer.chars);
+    }
+}
+
 void health_judge_cell(struct health *h, const struct wire_status *master,
                        const struct health_answer *answers, size_t count)
 {
@@ -307,7 +376,8 @@ void health_judge_cell(struct health *h, const struct wire_status *master,
     const bool refuses_growth = master->low_space || master->low_memory;
     const bool serves_names = !master->group_restored && !master->group_given_up;
     const bool is_shut_out = health_is_shut_out(master);
-    const bool healthy = master->survives >= allowed && !refuses_growth &&
+    const char *fault = hidden_fault(master, answers, count);
+    const bool healthy = master->survives >= allowed && !refuses_growth && fault[0] == '\0' &&
                          master->closed_ms == 0 && serves_names && !is_shut_out;
     char closed[64] = "";
     if (!serves_names) {
@@ -325,11 +395,11 @@ void health_judge_cell(struct health *h, const struct wire_status *master,
                  read_replicas == 1 ? "" : "s");
     }
     health_begin(h, healthy ? HEALTH_HEALTHY : HEALTH_WEAK,
-                 "%s%s%" PRIu64 " voter%s, survives %" PRIu64 " more failure%s of the %" PRIu64
+                 "%s%s%s%" PRIu64 " voter%s, survives %" PRIu64 " more failure%s of the %" PRIu64
                  " that its size allows%s",
-                 closed, refuses_growth ? "writes that need space are refused; " : "", voters,
-                 voters == 1 ? "" : "s", master->survives, master->survives == 1 ? "" : "s",
-                 allowed, besides);
+                 fault, closed, refuses_growth ? "writes that need space are refused; " : "",
+                 voters, voters == 1 ? "" : "s", master->survives,
+                 master->survives == 1 ? "" : "s", allowed, besides);
     health_add_member(h, master);
     h->group_count = h->count;
     add_cell(h, master, answers, count);
@@ -344,6 +414,7 @@ void health_judge_cell(struct health *h, const struct wire_status *master,
                        answer->endpoint, health_width(answer->status->cell),
                        answer->status->cell.chars);
         } else if (answer->status != NULL && !answer->duplicate) {
+            add_hidden_fault(h, master, answer);
             health_add_state(h, answer->status);
             if (!health_is_orphan(answer->status)) {
                 health_add_revocations(h, answer->status, answers, count);

@@ -12,6 +12,7 @@
 #include "lockd/core/access/operators.h"
 #include "lockd/core/base/core.h"
 #include "lockd/core/base/hooks.h"
+#include "lockd/core/replica/tables.h"
 
 #include "paxos/base/pure.h"
 
@@ -184,6 +185,12 @@ unsigned members_shortages(const struct service *s, const struct paxos_status *s
     return shortages;
 }
 
+/* Such a voter can't replace another.  It may never catch up, if its disk lacks the room. */
+static bool needs_snapshot(const struct service *s, const struct paxos_peer_status *peer)
+{
+    return peer->awaits_snapshot || (peer->durable != 0 && peer->durable + 1 < tables_log_first(s));
+}
+
 uint32_t members_survives(const struct service *s, uint64_t now_ms,
                           const struct paxos_status *status)
 {
@@ -194,7 +201,8 @@ uint32_t members_survives(const struct service *s, uint64_t now_ms,
     uint32_t responsive = 1;
     for (uint32_t i = 0; i < status->peers_count; i++) {
         responsive += is_in_contact(s, now_ms, &status->peers[i]) &&
-                      has_vote(status->members, status->peers[i].id);
+                      has_vote(status->members, status->peers[i].id) &&
+                      !needs_snapshot(s, &status->peers[i]);
     }
     return responsive > status->quorum ? responsive - status->quorum : 0;
 }

@@ -209,10 +209,15 @@ void tables_started(struct service *s, const struct paxos_members *members)
     s->tables->members = *members;
 }
 
+paxos_slot tables_log_first(const struct service *s)
+{
+    return s->tables->log_first;
+}
+
 void tables_status(const struct service *s, struct wire_status *status)
 {
     status->slot_tables = s->tables->slot;
-    status->log_first = s->tables->log_first;
+    status->log_first = tables_log_first(s);
 }
 
 uint64_t tables_slot(const struct service *s)

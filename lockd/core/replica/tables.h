@@ -20,6 +20,9 @@ bool tables_due(const struct service *s, bool is_last);
  * continue.  Log rows up to `trim` may be deleted in the same transaction.  Borrowed until the
  * checkpoint is durable. */
 const struct store_set *tables_take_set(struct service *s, paxos_slot trim);
+
+/* The log on disk begins with this slot. */
+paxos_slot tables_log_first(const struct service *s);
 bool tables_copying(const struct service *s);
 
 /* False: no entry may be applied until a checkpoint is copied, or until it is durable. */

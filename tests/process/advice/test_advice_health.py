@@ -171,6 +171,32 @@ def _():
         ok(cell.admin("health"))
 
 
+@case("a link between two followers that is broken makes the cell weak until it is repaired")
+def _():
+    with Cell(**STEADY) as cell:
+        cell.start()
+        one, other = cell.followers()
+        peers = {str(replica.number): replica.peer for replica in cell.replicas}
+        restart(one, peers={**peers, str(other.number): f"{other.host}:1"})
+        told(health(cell), "so the two may not replace a failed master")
+        assert health(cell)().stdout.startswith(b"weak: a link between replicas needs repair")
+        assert f"peer.unreachable replica={other.number}" in one.log()
+        restart(one)
+        wait_clean(cell)
+
+
+@case("of two cells with one name, one is stopped")
+def _():
+    with Cell(count=1) as old, Cell(count=1) as new:
+        old.start()
+        new.start()
+        both = health(new, endpoints=f"{old.endpoints},{new.endpoints}")
+        told(both(), "is the master of a second cell of this name")
+        assert both().stdout.startswith(b"weak: two cells of this name serve")
+        old.replicas[0].kill()
+        assert b"healthy" in both().stdout
+
+
 @case("an orphan's host joins the recovered cell again")
 def _():
     with Cell(count=2, **STEADY) as cell:

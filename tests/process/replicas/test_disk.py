@@ -7,11 +7,12 @@ import mmap
 import os
 import pathlib
 import shutil
+from itertools import count
 
 from harness import znodes
 from harness import zookeeper as zk
 from harness.cell import FIRM, STEADY, Cell
-from harness.disk import faulty, fill, mount_small, unmount
+from harness.disk import SMALL_MIB, faulty, fill, mount_small, unmount
 from harness.outcome import ok
 from harness.protection import ADMIN, USER
 from harness.rpc import RpcError
@@ -25,13 +26,13 @@ STALL_MS = 3600000  # Killing the replica ends the stall.
 
 
 @contextlib.contextmanager
-def small_disks(**settings):
+def small_disks(mib=SMALL_MIB, **settings):
     """A cell in which each replica has its own small file system."""
     with contextlib.ExitStack() as stack, Cell(**FIRM, **settings) as cell:
         # The cell can't delete the folders while they are mounted.
         stack.callback(shutil.rmtree, cell.folder, ignore_errors=True)
         for replica in cell.replicas:
-            mount_small(replica.folder)
+            mount_small(replica.folder, mib)
             stack.callback(unmount, replica.folder)
         cell.start()
         yield cell
@@ -120,6 +121,76 @@ def _():
         assert "space.low" not in master.log()
         (one.folder / "core").unlink()
         wait_accepted(cell)
+
+
+def pipeline(connection, session, numbers, requests):
+    """Sends numbered requests at once, and returns their answers in the same order."""
+    first = next(numbers)
+    ack = {"ack": [first - 1]} if first > 1 else {}
+    ids = [connection.request(method, session=session, request=next(numbers) if at else first,
+                              **ack, **params) for at, (method, params) in enumerate(requests)]
+    answers = {answer["id"]: answer for answer in (connection.answer() for _ in ids)}
+    return [answers[number] for number in ids]
+
+
+@case("locks fill nearly full disks neither with history, nor with log for a replica that is down",
+      seconds=240)
+def _():
+    names = [f"/ls/local/{('n' * 240 + '/') * 4}{number}" for number in range(100)]
+    with small_disks() as cell, cell.master().connect() as connection:
+        for name in names:
+            connection.call("node.put", name=name, content="", parents=True)
+        session, numbers = connection.call("session.open", lease_ms=60000)["session"], count(1)
+        cell.followers()[0].kill()
+        for replica in cell.running():
+            fill(replica.folder, leave_mib=36)
+        wait_refused(cell)
+        for _ in range(200):  # 40 MiB of each.
+            connection.call("session.keepalive", session=session)
+            held = pipeline(connection, session, numbers,
+                            [("lock.acquire", {"name": name}) for name in names])
+            pipeline(connection, session, numbers,
+                     [("lock.release", {"name": name, "token": answer["result"]["token"]})
+                      for name, answer in zip(names, held)])
+        assert cell.master().status()["history_bytes"] <= 1024 * 1024
+        for replica in cell.running():
+            assert (replica.folder / "store.db").stat().st_size < 26 * 1024 * 1024
+
+
+@case("on a nearly full disk, a session that leaks locks gets no more, but other sessions do")
+def _():
+    with small_disks() as cell, cell.master().connect() as connection:
+        connection.call("node.put", name=LOCK, content="")
+        leaking, other = (connection.call("session.open", lease_ms=60000)["session"] for _ in "12")
+        numbers, handles = count(1), count(1)
+
+        def acquire(session, times):
+            return pipeline(connection, session, numbers, [
+                ("lock.acquire", {"name": LOCK, "mode": "shared", "handle": next(handles)})
+                for _ in range(times)])[-1]
+
+        for _ in range(41):
+            assert "result" in acquire(leaking, 100)
+        fill(cell.master().folder, leave_mib=24)
+        error = wait_for("a refusal", lambda: acquire(leaking, 1).get("error"))
+        assert "thousands of locks" in error["message"], error
+        numbers = count(1)
+        assert "result" in acquire(other, 1)
+
+
+@case("a follower that has no room for its snapshot doesn't count as a spare voter", seconds=120)
+def _():
+    with small_disks(mib=300) as cell, cell.client() as client:
+        lagging = cell.followers()[0]
+        lagging.kill()
+        for number in range(400):  # More than the log keeps.
+            client.call("node.put", name=f"{NAME}{number % 80}", content="x" * 200000)
+        fill(lagging.folder, leave_mib=18)
+        lagging.start()
+        wait_for("the snapshot to be dropped", lambda: "snapshot.dropped" in lagging.log(), 60)
+        assert cell.lockctl("health").stdout.startswith(b"weak: 3 voters, survives 0")
+        (lagging.folder / "core").unlink()
+        wait_for("a healthy cell", lambda: cell.lockctl("health").returncode == 0, 60, 0.5)
 
 
 @case("a replica exits when its disk is full; deleting the ballast lets it start again",

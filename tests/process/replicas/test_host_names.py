@@ -4,6 +4,7 @@
 import os
 
 from harness.cell import Cell
+from harness.networks import NameServer
 from harness.outcome import ok
 from harness.tap import case, main
 
@@ -22,6 +23,20 @@ def _():
         ok(cell.lockctl("put", "a", "x"))
         cell.restart_killed()
         cell.wait_caught_up(master)
+
+
+@case("replicas find the one address of a name at which their peer listens")
+def _():
+    with Cell(count=2) as cell, NameServer(cell.host, ["127.0.0.2", cell.host, "127.0.0.3"]) as dns:
+        cell.init()
+        for replica in cell.replicas:
+            peers = {str(other.number): other.peer if other is replica
+                     else other.peer.replace(cell.host, "peer.test") for other in cell.replicas}
+            replica.write_config(peers=peers)
+            replica.enter = dns.under()
+            replica.start(wait=False)
+        cell.restrict()
+        ok(cell.lockctl("put", "a", "x"))
 
 
 main()
