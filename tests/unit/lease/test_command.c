@@ -703,7 +703,7 @@ int main(void)
         cmocka_unit_test(test_principal_limit),  cmocka_unit_test(test_noise),
         cmocka_unit_test(test_refused_options),  cmocka_unit_test(test_refused_times),
         cmocka_unit_test(test_refused_parts),    cmocka_unit_test(test_older_versions),
-        cmocka_unit_test(test_describe),
+        cmocka_unit_test(test_describe),         cmocka_unit_test(test_capped_history),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
