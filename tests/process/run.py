@@ -21,6 +21,8 @@ PRIVILEGED = {
     "client_scenarios": "runs a name server, and makes mount namespaces",
     "disk": "mounts small file systems",
     "group_drills": "builds a release in the tree",
+    "group_moves": "mounts a small file system",
+    "host_names": "runs a name server",
     "install": "installs from the build's folder",
     "lockctl_users": "starts processes of other users, and makes namespaces",
     "packages": "runs the scripts of the packages",

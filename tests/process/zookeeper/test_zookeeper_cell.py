@@ -155,7 +155,6 @@ def _():
         with connect(replica) as client:
             client.ok(zk.create("/saved"))
             ok(cell.root("backup", backup))
-        backup.chmod(0o644)
         zxids = []
         for command in (("restore", backup), ("recover", "--force"), ("restore", backup)):
             replica.terminate()
