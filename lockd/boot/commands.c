@@ -8,6 +8,7 @@
 #include "lockd/os/tls_only.h"
 #include "lockd/boot/boot.h"
 #include "lockd/boot/owner.h"
+#include "lockd/boot/rival.h"
 
 #include <stdio.h>
 #include <time.h>
@@ -179,6 +180,17 @@ static void print_new_cell(const struct config *config, const char *file,
            file, new_cell->id_max);
 }
 
+static bool fail_for_rival(struct rival rival)
+{
+    char error[BOOT_ERROR_MAX];
+    snprintf(error, sizeof error,
+             "the cell still has a master, at %s, and a second cell would grant the same locks; "
+             "nothing was changed.  Add this host to that cell as a new replica.  If that is a "
+             "different cell with the same name, remove its address from \"peers\"",
+             rival.address);
+    return fail(error);
+}
+
 bool command_recover(const struct config *config, const char *file, bool force,
                      struct boot_options options)
 {
@@ -194,6 +206,10 @@ bool command_recover(const struct config *config, const char *file, bool force,
             "the one with the highest last slot (`lockdump --meta DIR` shows them).  A store with "
             "an empty log (0..0) shows no ballot; prefer it if its chosen slot is at least that "
             "last slot.  Then run: lockd recover --force --config FILE");
+    }
+    const struct rival rival = rival_find(config);
+    if (rival.address != NULL) {
+        return fail_for_rival(rival);
     }
     struct boot_new_cell new_cell = {0};
     char error[BOOT_ERROR_MAX];
@@ -233,6 +249,12 @@ bool command_recover(const struct config *config, const char *file, bool force,
 bool command_restore(const struct config *config, const char *file, const char *backup,
                      struct boot_options options)
 {
+    /* A cell of one comes from a restore on another host.  Beside a larger one, this may be a drill
+     * with a copy of its configuration. */
+    const struct rival rival = rival_find(config);
+    if (rival.is_alone) {
+        return fail_for_rival(rival);
+    }
     struct boot_new_cell new_cell = {0};
     char error[BOOT_ERROR_MAX];
     if (!boot_restore(config, backup, clock_wall_ms(), options, &new_cell, error)) {
@@ -240,5 +262,11 @@ bool command_restore(const struct config *config, const char *file, const char *
     }
     demand_tls(config);
     print_new_cell(config, file, &new_cell);
+    if (rival.address != NULL) {
+        fprintf(stderr,
+                "lockd: warning: the old cell is still serving at %s, so its clients must never "
+                "reach this one\n",
+                rival.address);
+    }
     return true;
 }

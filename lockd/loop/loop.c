@@ -8,6 +8,7 @@
  */
 #include "lockd/loop/internal.h"
 
+#include "lease/group/group.h"
 #include "lockd/os/clock.h"
 #include "lockd/os/large_pages.h"
 #include "lockd/os/notify.h"
@@ -548,6 +549,15 @@ static bool demands_tls(const struct config *config)
     return config->peer_tls.on && tls_only_read(config->data_dir);
 }
 
+static const char *serving_role(void *context)
+{
+    const struct loop *l = context;
+    if (!l->master.view.serving || lease_in_group(service_state(l->service))) {
+        return NULL;
+    }
+    return l->master.members.count == 1 ? HELLO_ONLY_MEMBER : HELLO_MASTER;
+}
+
 static bool open_peers(struct loop *l, const struct booted *booted,
                        char ret_error[CONFIG_ERROR_MAX])
 {
@@ -555,6 +565,7 @@ static bool open_peers(struct loop *l, const struct booted *booted,
                                           .side_message = loop_on_side_message,
                                           .gone = on_peer_gone,
                                           .refuses = on_peer_refuses,
+                                          .role = serving_role,
                                           .certificates = peer_certificates,
                                           .link = loop_on_link,
                                           .context = l};

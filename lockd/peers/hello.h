@@ -47,6 +47,12 @@ enum {
  * or without TLS.  Such a connection has no hello; see lockd/clients/conn/forward.h. */
 enum { HELLO_LINK_PLAIN = 'F', HELLO_LINK_TLS = 'T' };
 
+/* The only byte of a connection that asks whether this replica serves; see lockd/boot/rival.h.  The
+ * answer is a line with one of these words and the cell's name, or with "no". */
+enum { HELLO_QUESTION = 'Q' };
+#define HELLO_MASTER "master"
+#define HELLO_ONLY_MEMBER "only-member"
+
 /* The beginnings of the refusals that deny the connecting replica's membership.  Other builds
  * recognize them, so keep the words. */
 #define HELLO_OTHER_NAME "this replica's cell has a different name"

@@ -400,12 +400,29 @@ static void pass_on_link(struct inbound *in, struct tls_context *context)
     }
 }
 
+static void answer_question(struct inbound *in)
+{
+    const char *role = in->all->handler.role(in->all->handler.context);
+    char line[HELLO_REFUSAL_MAX] = "no";
+    if (role != NULL) {
+        snprintf(line, sizeof line, "%s %s", role, in->all->cell);
+    }
+    uint8_t question = 0; /* If it stayed unread, closing would reset the connection. */
+    if (receive(in, &question, 1, /* flags= */ 0) == 1) {
+        refuse(in, TRACE_DEBUG, line);
+    }
+}
+
 /* Decides by the first byte what the connection is for, and whether it uses TLS. */
 static void begin(struct inbound *in, uint8_t first)
 {
     struct inbounds *all = in->all;
     struct tls_context *context = all->handler.certificates(all->handler.context);
     in->begun = true;
+    if (first == HELLO_QUESTION) {
+        answer_question(in);
+        return;
+    }
     if (first != TLS_FIRST_BYTE && first != HELLO_LINK_TLS) {
         if (all->tls_only) {
             refuse_stranger(in, "this cell requires TLS between its replicas; see \"peer_tls\" in "

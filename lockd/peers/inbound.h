@@ -46,6 +46,7 @@ struct inbound_handler {
     void (*ended)(void *context, paxos_id peer);
     /* As in struct peers_handler. */
     struct tls_context *(*certificates)(void *context);
+    const char *(*role)(void *context);
     void (*link)(void *context, int fd, const struct address *from, struct tls_context *tls);
     void *context;
 };

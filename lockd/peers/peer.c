@@ -77,6 +77,12 @@ static struct tls_context *inbound_certificates(void *context)
     return all->handler.certificates(all->handler.context);
 }
 
+static const char *inbound_role(void *context)
+{
+    struct peers *all = context;
+    return all->handler.role(all->handler.context);
+}
+
 static void on_link(void *context, int fd, const struct address *from, struct tls_context *tls)
 {
     struct peers *all = context;
@@ -191,6 +197,7 @@ struct peers *peers_new(struct ev_loop *loop, const struct peers_config *config,
                                             .ended = on_inbound_ended,
                                             .link = on_link,
                                             .certificates = inbound_certificates,
+                                            .role = inbound_role,
                                             .context = all};
     all->inbounds = inbounds_new(loop, &inbound, config->config->cell, config->tls_only);
     for (uint32_t i = 0; i < config->members->count; i++) {

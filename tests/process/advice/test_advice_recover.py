@@ -14,7 +14,7 @@ import sqlite3
 import struct
 
 from harness.advice import command, obey, told
-from harness.cell import FIRM, Cell, Replica
+from harness.cell import FIRM, STEADY, Cell, Replica
 from harness.outcome import fails, ok
 from harness.programs import BUILD, LOCKD, run
 from harness.protection import ADMIN
@@ -55,6 +55,37 @@ def restore(replica: Replica, *options: str) -> str:
     replica.terminate()
     replica.wipe()
     return ok(replica.lockd("restore", replica.cell.folder / "backup", *options))
+
+
+@case("no second cell is made beside a master; the host joins its cell instead")
+def _() -> None:
+    with Cell(3, **STEADY) as cell:
+        fill(cell)
+        master, (one, other) = cell.master(), cell.followers()
+        backup = cell.folder / "backup"
+        one.terminate()
+        said = told(fails(1, one.lockd("recover", "--force")), "the cell still has a master, at")
+        assert master.peer in said, said
+        one.start()
+        cell.wait_caught_up(one)
+
+        other.terminate()
+        other.wipe()
+        drill = other.lockd("restore", backup)
+        assert drill.returncode == 0 and b"the old cell is still serving" in drill.stderr, drill
+        for replica in (master, one):
+            replica.kill()
+            replica.wipe()
+        other.start()
+        cell.master()
+        assert other.peer in fails(1, one.lockd("restore", backup))
+        new = cell.new_replica(4)
+        cell.replicas = [other, new]
+        new.write_config()
+        ok(new.lockd("init", "--join"))
+        ok(cell.admin("member", "add", 4, new.peer))
+        new.start()
+        wait_for_voters(cell, 2)
 
 
 @case("init leads to a running cell, and init --join to a further or a replacing member")
