@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import contextlib
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -205,6 +204,24 @@ def test_sweeper_deletes_only_while_the_holder_does_nothing_else(endpoints, on_t
         with cell.lock(name) if holder == "thread" else contextlib.nullcontext():
             asyncio.run(main())
         assert cell.exists(name) == (way != "alone")
+
+
+@pytest.mark.parametrize("sibling", ["task", "executor"])
+def test_sweeper_beside_other_work_cant_hide_behind_a_task(endpoints, sibling):
+    async def work():
+        async def sweep():
+            try:
+                with pytest.raises(lockd.NotAcquired):
+                    await asyncio.wait_for(cell.delete("delete/hidden"), 600)
+            finally:
+                swept.set()
+
+        swept = threading.Event()
+        async with lockd.aio.connect(endpoints) as cell, cell.lock("delete/hidden"):
+            await asyncio.gather(sweep(), asyncio.to_thread(swept.wait) if sibling == "task" else
+                                 asyncio.get_running_loop().run_in_executor(None, swept.wait))
+
+    asyncio.run(work())
 
 
 def test_lock_that_was_handed_to_a_task_is_safe_from_its_relatives(endpoints):

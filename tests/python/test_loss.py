@@ -446,12 +446,21 @@ async def in_a_task_group(work: Any) -> None:
         group.create_task(work)
 
 
+async def until_finally(work: Any) -> None:
+    task = asyncio.ensure_future(work)
+    try:
+        await asyncio.sleep(3600)
+    finally:
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+
+
 WAYS_TO_AWAIT = {
     "directly": lambda work: work,
     "task": asyncio.ensure_future,
     "gather": lambda work: asyncio.gather(work, asyncio.sleep(3600), return_exceptions=True),
     "wait_for": lambda work: asyncio.wait_for(work, 3600),
-    **({"group": in_a_task_group} if sys.version_info >= (3, 11) else {}),
+    **({"group": in_a_task_group, "finally": until_finally} if sys.version_info >= (3, 11) else {}),
 }
 
 
@@ -473,6 +482,20 @@ def lose_during(endpoints: str, outage: Any, block: Any) -> None:
 def test_asyncio_block_ends_although_it_swallows_a_cancellation(endpoints: str, outage: Any,
                                                                 way: str, work: Any) -> None:
     lose_during(endpoints, outage, lambda: WAYS_TO_AWAIT[way](work()))
+
+
+def test_asyncio_worker_doesnt_outlive_its_block(endpoints: str, outage: Any) -> None:
+    async def work() -> None:
+        worker = asyncio.ensure_future(work_off_a_backlog())
+        async with lockd.aio.connect(endpoints, lease=LONG) as client:
+            with pytest.raises(lockd.LockLost):
+                async with client.lock("loss/workers") as held:
+                    outage.begin(held)
+                    await asyncio.gather(worker, asyncio.sleep(3600))
+            outage.end()
+            await asyncio.wait([worker])
+
+    asyncio.run(work())
 
 
 @pytest.mark.parametrize("way", WAYS_TO_AWAIT)

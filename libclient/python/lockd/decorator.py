@@ -70,7 +70,7 @@ def _contents_of(part: Any) -> List[List[Any]]:
     code of a subclass, and doesn't retrieve a future's exception."""
     if issubclass(type(part), dict):
         return [list(dict.keys(part)), list(dict.values(part))]
-    if type(part) is type({}.items()):
+    if issubclass(type(part), type({}.items())):
         return [[key for key, _ in part], [value for _, value in part]]
     if issubclass(type(part), _COLLECTIONS):
         return [list(kind.__iter__(part)) for kind in _COLLECTIONS if issubclass(type(part), kind)]

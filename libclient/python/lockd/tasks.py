@@ -34,7 +34,7 @@ def acts_for(parent: object, child: Any) -> bool:
     """Whether a task, or a thread that runs the loop, does nothing but wait for the caller.
 
     `child` is the caller's task, or else its thread.  A task that consists of one call of this
-    package may have siblings, because the parent has then made that call itself."""
+    package may have siblings, if the parent has made that call itself."""
     asyncio = sys.modules.get("asyncio")
     work = child if hasattr(type(child), "add_done_callback") else _future_of_job()
     if asyncio is None or work is None:
@@ -44,11 +44,18 @@ def acts_for(parent: object, child: Any) -> bool:
         filter(_ends_the_loop, around), None)
     if waiter not in around:
         return False
-    frame = getattr(work.get_coro(), "cr_frame", None) if work is child else None
-    if frame is not None and frame.f_globals.get("__name__", "").startswith("lockd."):
+    between = around[:around.index(waiter)]
+    if work is child and all(map(_is_of_a_library, between)):
         return True
-    return all(task in around or waiter not in waiters(task)
-               for task in asyncio.all_tasks(work.get_loop()))
+    gathered = [each for future in between for each in getattr(future, "_children", ())]
+    return all(each in around or each.done() or waiter not in waiters(each)
+               for each in (*asyncio.all_tasks(work.get_loop()), *gathered))
+
+
+def _is_of_a_library(future: Any) -> bool:
+    """Whether it is no task, or one that runs a function of this package or of asyncio."""
+    frame = getattr(future.get_coro(), "cr_frame", None) if hasattr(future, "get_coro") else None
+    return frame is None or frame.f_globals.get("__name__", "").startswith(("lockd.", "asyncio."))
 
 
 def _ends_the_loop(task: Any) -> bool:

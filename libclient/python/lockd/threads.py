@@ -131,15 +131,21 @@ class CallQueue:
         self._name = name
         self._queue: Deque[Callable[[], None]] = collections.deque()
         self._running = Mutex()
+        self._is_due = False  # A thread has yet to begin with the queue.
 
     def add(self, functions: List[Callable[[], None]]) -> None:
         self._queue.extend(functions)
-        if functions and not green.is_stopped():  # Python would end the function halfway.
-            with contextlib.suppress(RuntimeError):  # The next call tries again.
+        # A program that is stopping would end the function halfway.
+        if functions and not self._is_due and not green.is_stopped():
+            self._is_due = True
+            try:
                 spawn(self._drain, self._name)
+            except RuntimeError:  # The next call tries again.
+                self._is_due = False
 
     def _drain(self) -> None:
         with self._running:
+            self._is_due = False
             while self._queue:
                 self._queue.popleft()()
 

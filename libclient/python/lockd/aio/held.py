@@ -7,11 +7,10 @@ import asyncio
 import contextlib
 import logging
 import threading
-import weakref
 from types import TracebackType
-from typing import Any, Optional, Sequence, Type, TypeVar
+from typing import Any, List, Optional, Sequence, Type, TypeVar
 
-from lockd import acquire, core, tasks
+from lockd import acquire, core
 from lockd.aio import cancel
 from lockd.aio.loop import Link
 from lockd.errors import LockLost, Unavailable
@@ -23,6 +22,7 @@ B = TypeVar("B", bound="Block")
 # How often a cancelled block is examined, in seconds.  If it has swallowed the cancellation, it is
 # cancelled in several turns of the loop in a row, because a timer may always meet it at one point.
 LOOK, TURNS = 0.05, 8
+GRACE = 0.8  # A block that has caught the cancellation on purpose gets this share of the margin.
 
 
 class Lost(asyncio.Event):
@@ -60,7 +60,6 @@ class Block(Holding):
 
     _link: Link
     _task: Optional[asyncio.Task[Any]] = None  # That runs the block.
-    _waiters: Sequence[weakref.ref[Any]] = ()  # The tasks that waited for it to enter the block.
     _cancels = 0  # Of the task, before the block.
     _cancelled_by: Optional[Held] = None
 
@@ -85,24 +84,25 @@ class Block(Holding):
     def _cancel(self, lost: Held) -> None:
         if self._task is None or self._cancelled_by is not None or self._link.loop.is_closed():
             return
-        for waiter in self._waiters:  # An AsyncExitStack may have entered it within gather().
-            task = waiter()
-            if self._task.done() and task is not None:
-                self._task, self._cancels = task, _cancels(task)
+        requester = None if lost._request is None else lost._request[0]()
+        if self._task.done() and isinstance(requester, asyncio.Task):
+            # An AsyncExitStack has entered the block within gather() or wait_for().
+            self._task, self._cancels = requester, _cancels(requester)
         if not (self._link.closed and self._task is asyncio.current_task()):
             self._cancelled_by = lost
+            workers = cancel.awaited_tasks(self._task)
             self._task.cancel()
-            # A block that has caught the cancellation on purpose gets half of the margin to end.
-            half, left = lost._margin / 2, 0.0 if lost._lock is None else lost._lock.valid_for
-            self._link.loop.call_later(max(LOOK, min(half, left - half)), self._cancel_again, TURNS)
+            self._link.loop.call_later(lost._margin * GRACE, self._cancel_again, workers, TURNS)
 
-    def _cancel_again(self, turns: int) -> None:
-        if self._task is None or self._cancelled_by is None or self._task.done():
-            return
-        if cancel.repeat(self._task) and turns > 1:
-            self._link.loop.call_soon(self._cancel_again, turns - 1)
-        else:
-            self._link.loop.call_later(LOOK, self._cancel_again, TURNS)
+    def _cancel_again(self, workers: List[Any], turns: int) -> None:
+        """`workers` have got the cancellation through the block's task, and may outlive it."""
+        workers = [task for task in workers if not task.done()]
+        runs = self._cancelled_by is not None and bool(self._cancelled_by._unreleased)
+        tasks = [*workers, self._task] if runs and self._task and not self._task.done() else workers
+        if cancel.repeat_all(tasks) and turns > 1:
+            self._link.loop.call_soon(self._cancel_again, workers, turns - 1)
+        elif tasks:
+            self._link.loop.call_later(LOOK, self._cancel_again, workers, TURNS)
 
     async def __aenter__(self: B) -> B:
         """Raises: LockLost."""
@@ -116,8 +116,6 @@ class Block(Holding):
         self._enter()
         self._task = asyncio.current_task()
         self._cancels = _cancels(self._task)
-        self._waiters = [weakref.ref(each) for each in tasks.waiters(self._task)
-                         if isinstance(each, asyncio.Task)]
         return self
 
     async def __aexit__(self, kind: Optional[Type[BaseException]], error: Optional[BaseException],
