@@ -247,6 +247,18 @@ struct lease_placement group_check_reservations(const struct lease_state *l,
     return placement;
 }
 
+/* Only the root cell grants locks on acl/ and the root directory.  A client with an outdated map
+ * takes a different cell for the root cell. */
+static bool is_lock_of_another_root(const struct lease_state *l, const struct lease_command *c,
+                                    struct bytes top)
+{
+    const struct group *g = l->group;
+    return c->type == LEASE_CMD_ACQUIRE && !group_is_sharded(top) &&
+           l->version >= LEASE_VERSION_STEPS &&
+           (g->membership == GROUP_FORMER || g->membership == GROUP_MEMBER) &&
+           g->map.cells[0].id != g->cell;
+}
+
 static struct lease_placement placement_of_command(struct lease_state *l,
                                                    const struct lease_command *c,
                                                    const struct session *session, struct bytes top)
@@ -257,7 +269,10 @@ static struct lease_placement placement_of_command(struct lease_state *l,
                                        : group_is_frozen(g, top)
                                            ? group_paused(g, LEASE_PAUSE_MOVING)
                                            : lease_group_placement(l, top);
-    if (c->type == LEASE_CMD_ACQUIRE && !group_is_sharded(top) && group_is_handing_root_over(l)) {
+    if (is_lock_of_another_root(l, c, top)) {
+        placement = placement_with(g, LEASE_MOVED, g->map.cells[0].id);
+    } else if (c->type == LEASE_CMD_ACQUIRE && !group_is_sharded(top) &&
+               group_is_handing_root_over(l)) {
         placement = group_paused(g, LEASE_PAUSE_SEALED);
     }
     if (placement.rc == LEASE_OK && l->twophase.reservations > 0 && !is_twophase) {
@@ -312,6 +327,9 @@ struct lease_placement lease_group_refusal(const struct lease_state *l,
     struct path_summary summary = summarise_paths(command);
     if (command->type == LEASE_CMD_TWOPHASE_START) {
         add_path(&summary, command->path);
+    }
+    if (summary.named && !group_is_sharded(summary.top) && lease_group_map(l) != NULL) {
+        return placement_with(g, LEASE_MOVED, g->map.cells[0].id);
     }
     const struct lease_placement now = lease_group_placement(l, summary.top);
     return now.rc == LEASE_MOVED ? now

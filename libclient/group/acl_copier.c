@@ -316,8 +316,7 @@ static enum step write_differences(struct copier *k, uint64_t now_ms)
      * went to a cell that has lost that role, it must not be copied: clients now write to the new
      * root cell, and `lockctl group` overwrites all copies with that cell's ACLs. */
     if (cell_of_engine(k->task->origin) != &group_map_of(k->task->origin)->cells[0]) {
-        fanout_fail(&k->fanout, LOCKD_E_CONFLICT, 0,
-                    "the write went to a cell that is no longer the root cell; repeat it");
+        fanout_fail(&k->fanout, LOCKD_E_CONFLICT, 0, ACL_COPIER_NOT_ROOT);
         return DONE;
     }
     if (!check_originals(k)) {

@@ -8,6 +8,9 @@
 
 #include "libclient/group/fanout.h"
 
+/* The one reason for a failure that the masters don't repair. */
+#define ACL_COPIER_NOT_ROOT "the write went to a cell that is no longer the root cell"
+
 /* Describes how a command has changed a node that other cells keep copies of.  The client normally
  * reads the node and writes its state to the copies.  If the client lacks the right to read the
  * node, it applies this change to the copies instead. */

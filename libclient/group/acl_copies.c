@@ -169,9 +169,14 @@ static void explain(struct answer *answer, const char *cell, const char *why)
     if (advice != NULL && strlen(why) >= sizeof reason) { /* Drop advice that doesn't fit. */
         *advice = '\0';
     }
-    JOIN(answer->detail, "written, but ", cell != NULL ? "the cell " : "the other cells",
-         cell != NULL ? cell : "", " may lack the change (", reason,
-         "); the masters or lockctl group move repair that");
+    if (strstr(why, ACL_COPIER_NOT_ROOT) != NULL) {
+        JOIN(answer->detail, ACL_COPIER_NOT_ROOT,
+             ", so the group may lack it; repeat it with the endpoints of a current member");
+    } else {
+        JOIN(answer->detail, "written, but ", cell != NULL ? "the cell " : "the other cells",
+             cell != NULL ? cell : "", " may lack the change (", reason,
+             "); the masters or lockctl group move repair that");
+    }
     answer->public.rc = LOCKD_E_UNKNOWN;
 }
 

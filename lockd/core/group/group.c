@@ -219,11 +219,13 @@ void group_direct_pause(struct service *s, enum lease_pause pause, struct servic
     direct(s, LEASE_PAUSED, &(struct lease_placement){.pause = pause}, reply);
 }
 
-/* Nothing updates a former member's copy of acl/, so its readers and watchers must leave. */
-static struct lease_placement placement_for_readers(const struct service *s, struct bytes path)
+/* Nothing updates a former member's copy of acl/ and of the root directory, so their watchers
+ * must leave. */
+static struct lease_placement placement_for_watches(const struct service *s, struct bytes path)
 {
     struct lease_placement placement = lease_group_placement(s->state, path);
-    if (s->group_membership == GROUP_FORMER && group_is_word(group_top(path), "acl")) {
+    const struct bytes top = group_top(path);
+    if (s->group_membership == GROUP_FORMER && (top.size == 0 || group_is_word(top, "acl"))) {
         placement.rc = LEASE_MOVED;
         placement.cell = lease_group_map(s->state)->cells[0].id;
     }
@@ -232,12 +234,12 @@ static struct lease_placement placement_for_readers(const struct service *s, str
 
 bool group_serves(const struct service *s, struct bytes path)
 {
-    return !s->in_group || placement_for_readers(s, path).rc == LEASE_OK;
+    return !s->in_group || placement_for_watches(s, path).rc == LEASE_OK;
 }
 
 enum lease_rc group_direct(struct service *s, struct bytes path, struct service_reply *reply)
 {
-    const struct lease_placement placement = placement_for_readers(s, path);
+    const struct lease_placement placement = placement_for_watches(s, path);
     if (placement.rc != LEASE_OK) {
         direct(s, placement.rc, &placement, reply);
     }

@@ -11,6 +11,7 @@
  */
 #include "lockd/core/requests/reads.h"
 
+#include "lease/api/group_map.h"
 #include "lockd/core/access/access.h"
 #include "lockd/core/access/operators.h"
 #include "lockd/core/base/core.h"
@@ -248,7 +249,9 @@ static enum lease_rc answer_op(struct service *s, const struct pending_read *rea
             hook_answer_query(s, read->op, bytes_of(path.data, path.size + after.size), reply);
         return LEASE_OK;
     }
-    const enum lease_rc here = hook_direct(s, path, reply);
+    /* A mover reads a former member's acl/ and root directory before it adds the cell again. */
+    const bool is_in_every_cell = !group_is_sharded(group_top(path));
+    const enum lease_rc here = is_in_every_cell ? LEASE_OK : hook_direct(s, path, reply);
     if (here != LEASE_OK) {
         return here;
     }

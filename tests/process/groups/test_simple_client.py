@@ -140,4 +140,14 @@ def _() -> None:
             assert any(json.loads(line).get("content") == "bob" for line in watch.stdout)
 
 
+@case("a removed cell joins again after the access lists have changed")
+def _() -> None:
+    with Group("east", "west") as group:
+        group.form()
+        group.ctl("group", "remove", "east")
+        ok(group["west"].admin("put", "acl/team", "bob"))
+        ok(group["west"].admin("group", "add", group["east"].endpoints))
+        assert content_in(group, "east", "acl/team") == "bob"
+
+
 main()

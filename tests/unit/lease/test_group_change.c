@@ -153,6 +153,20 @@ static void test_root_leaves_without_locks(void **state)
     assert_int_equal(tell(&c->old, seal_order(4, ALL_OLD)), GROUP_DONE);
 }
 
+/* A client may have an outdated map, in which another cell is the root cell. */
+static void test_only_the_root_cell_locks_the_root(void **state)
+{
+    struct cells *c = *state;
+    must(c->new.l, open_session(1));
+    assert_rc(LEASE_OK, &c->new, create("acl", LEASE_DIRECTORY, ""));
+    assert_rc(LEASE_MOVED, &c->new, acquire(1, 1, "acl", LEASE_EXCLUSIVE));
+
+    seal_both(c, "cell old 1 1 a:1\n");
+    open_both(c, /* adopt= */ 0);
+    must(c->new.l, open_session(2));
+    assert_rc(LEASE_MOVED, &c->new, acquire(2, 1, "", LEASE_EXCLUSIVE));
+}
+
 static void test_cell_joins_without_locks(void **state)
 {
     struct cells *c = *state;
@@ -240,6 +254,7 @@ int main(void)
         group_test(test_no_seal_during_a_move),
         group_test(test_former_member_forwards),
         group_test(test_root_leaves_without_locks),
+        group_test(test_only_the_root_cell_locks_the_root),
         cmocka_unit_test_setup_teardown(test_cell_joins_without_locks, two_cells, free_cells),
         group_test(test_restored_serves_nothing),
         group_test(test_given_to_a_lost_cell),

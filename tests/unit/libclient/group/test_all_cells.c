@@ -348,6 +348,7 @@ static void a_write_to_a_former_root_cell_has_an_unknown_outcome(void **state)
     g.epoch = 3;
     assert_int_equal(put_letter("y"), LOCKD_E_UNKNOWN);
     assert_non_null(strstr(page.outcome.detail, "no longer the root cell"));
+    assert_null(strstr(page.outcome.detail, "repair"));
     assert_int_equal(put_letter("z"), LOCKD_OK);
     assert_memory_equal(story.letter, "zzz", CELLS);
 }
