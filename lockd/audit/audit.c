@@ -21,6 +21,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 enum {
     BUCKETS_FIRST = 256,
@@ -649,6 +650,13 @@ struct audit *audit_new(const struct config *config, char ret_error[CONFIG_ERROR
         refuse(config, reason, ret_error);
         free(a);
         return NULL;
+    }
+    /* Locks are logged, and continue when the cell refuses writes.  The log may grow larger than
+     * the reserve, and a replica can't run on a full disk. */
+    struct stat log, store;
+    if (stat(config->audit.file, &log) == 0 && stat(config->data_dir, &store) == 0 &&
+        log.st_dev == store.st_dev) {
+        audit_writer_leave_free(a->writer, ((uint64_t)config->disk_reserve_mib << 20) / 4 * 3);
     }
     return a;
 }

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 enum { MODE_MAX = 0640, MODE_BITS = 07777 };
@@ -162,6 +163,12 @@ static size_t room_for(const struct audit_file *f, const char *lines, size_t siz
 size_t audit_file_write(struct audit_file *f, const char *lines, size_t size,
                         char ret_reason[AUDIT_REASON_MAX])
 {
+    struct statvfs disk;
+    if (f->free_min > 0 && fstatvfs(f->fd, &disk) == 0 &&
+        (uint64_t)disk.f_bavail * disk.f_frsize < f->free_min) {
+        refuse(ret_reason, "the store needs the space that is left on this disk");
+        return 0;
+    }
     struct stat stat;
     size_t fitting = room_for(f, lines, size);
     if (fitting == 0 && fstat(f->fd, &stat) == 0) {

@@ -18,6 +18,7 @@ struct audit_file {
     char path[CONFIG_PATH_MAX];
     uint64_t bytes_max; /* Must have room for the longest line. */
     uint64_t size;
+    _Atomic uint64_t free_min; /* With less free space on its disk, writes fail. */
     int fd;
 };
 

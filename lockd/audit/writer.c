@@ -256,3 +256,8 @@ bool audit_writer_failing(struct audit_writer *w, char ret_reason[AUDIT_REASON_M
     pthread_mutex_unlock(&w->lock);
     return ret_reason[0] != '\0';
 }
+
+void audit_writer_leave_free(struct audit_writer *w, uint64_t bytes)
+{
+    w->file.free_min = bytes;
+}

@@ -38,4 +38,7 @@ void audit_writer_reopen(struct audit_writer *w);
 /* True: the last attempt to write or to open the file has failed, or the disk can't keep up. */
 bool audit_writer_failing(struct audit_writer *w, char ret_reason[AUDIT_REASON_MAX]);
 
+/* Treats the disk as full while it has less free space than this. */
+void audit_writer_leave_free(struct audit_writer *w, uint64_t bytes);
+
 #endif

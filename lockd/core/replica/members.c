@@ -153,18 +153,21 @@ static bool is_in_contact(const struct service *s, uint64_t now_ms,
     return peer->received_ms != 0 && now_ms <= peer->received_ms + s->config.paxos.lease_ms;
 }
 
-/* How many voters have not reported this shortage? */
-static uint32_t voters_without(const struct paxos_status *status, unsigned shortage)
+/* Whether no majority can vote without a follower that has reported this shortage.  The disk of a
+ * voter that is down is of no use. */
+static bool majority_needs_short_voter(const struct service *s, const struct paxos_status *status,
+                                       unsigned shortage)
 {
-    uint32_t voters = 0;
-    for (uint32_t i = 0; i < status->members->count; i++) {
-        voters += !status->members->member[i].learner;
-    }
+    uint32_t with_room = 1, without = 0;
     for (uint32_t i = 0; i < status->peers_count; i++) {
-        voters -= (status->peers[i].shortages & shortage) != 0 &&
-                  has_vote(status->members, status->peers[i].id);
+        const struct paxos_peer_status *peer = &status->peers[i];
+        if (has_vote(status->members, peer->id)) {
+            const bool is_short = (peer->shortages & shortage) != 0;
+            with_room += !is_short && is_in_contact(s, s->now_ms, peer);
+            without += is_short;
+        }
     }
-    return voters;
+    return without > 0 && with_room < status->quorum;
 }
 
 unsigned members_shortages(const struct service *s, const struct paxos_status *status)
@@ -174,7 +177,7 @@ unsigned members_shortages(const struct service *s, const struct paxos_status *s
         return shortages;
     }
     for (unsigned disk = PAXOS_DISK_LOW; disk <= PAXOS_DISK_CRITICAL; disk *= 2) {
-        shortages |= voters_without(status, disk) < status->quorum ? disk : 0;
+        shortages |= majority_needs_short_voter(s, status, disk) ? disk : 0;
     }
     for (uint32_t i = 0; i < status->peers_count; i++) {
         const struct paxos_peer_status *peer = &status->peers[i];

@@ -26,7 +26,8 @@
 
 enum {
     TAIL_MARKS = 16,      /* Parts into which the retained log is divided. */
-    TAIL_MARKS_LOW = 2,   /* Parts that are retained on a nearly full disk. */
+    TAIL_MARKS_LOW = 2,   /* Parts that are retained with less free space than... */
+    TAIL_FREE_MIB = 44,   /* ...this.  A member that needs a snapshot may lack the room for it. */
     TAIL_HOLD_MS = 60000, /* How long the log after a snapshot is retained once a piece was
                            * read for a peer. */
     HOLD_FREE_MIB = 128,  /* That log must leave this much disk space, because it is trimmed
@@ -94,11 +95,13 @@ static bool holds_log(const struct service *s)
 }
 
 /* The log is trimmed up to what all members have on disk, or up to what exceeds the size limit.
- * That limit is as large as the disk's reserve, so it shrinks once the reserve is needed. */
+ * That limit is as large as the disk's reserve, so it shrinks before that is used up. */
 paxos_slot tail_trim(const struct service *s, paxos_slot durable_everywhere)
 {
     const struct log_tail *tail = &s->snapshots->tail;
-    const uint32_t kept = (s->shortages & PAXOS_DISK_LOW) != 0 ? TAIL_MARKS_LOW : TAIL_MARKS;
+    const bool is_tight =
+        (s->shortages & PAXOS_DISK_LOW) != 0 && s->free_disk >> 20 < TAIL_FREE_MIB;
+    const uint32_t kept = is_tight ? TAIL_MARKS_LOW : TAIL_MARKS;
     /* 0: the log is still short. */
     const paxos_slot exceeding = tail->marks[(tail->next + TAIL_MARKS - kept) % TAIL_MARKS];
     paxos_slot trim = durable_everywhere > exceeding ? durable_everywhere : exceeding;

@@ -123,6 +123,29 @@ def _():
         wait_accepted(cell)
 
 
+@case("a voter that is down doesn't count as having space")
+def _():
+    with small_disks() as cell:
+        down, full = cell.followers()
+        down.kill()
+        fill(full.folder, leave_mib=40)
+        wait_for("writes to be refused", lambda: cell.master().status()["low_space"])
+
+
+@case("an audit log leaves the store's reserve alone")
+def _():
+    with small_disks(count=1) as cell:
+        replica = cell.replicas[0]
+        replica.kill()
+        replica.write_config(audit={"file": str(replica.folder / "audit")})
+        replica.start()
+        fill(replica.folder, leave_mib=40)
+        wait_for("a warning", lambda: cell.lockctl("lock", "acl", "--", "true") and
+                 b"the store needs the space" in cell.lockctl("health").stdout)
+        (replica.folder / "core").unlink()
+        wait_for("the log to resume", lambda: "audit.resumed" in replica.log())
+
+
 def pipeline(connection, session, numbers, requests):
     """Sends numbered requests at once, and returns their answers in the same order."""
     first = next(numbers)
