@@ -132,7 +132,8 @@ TABLE = (
     ("lockd/peers/*", ["lockd/peers/*", *DAEMON, "lockd/store/store.h", "paxos/*",
                        "lease/*", "libclient/shared/tls/tls.h"], SHELL),
     ("lockd/*", ["lockd/*", "paxos/*", "lease/*", "libclient/shared/clock/pauses.h",
-                 "libclient/shared/tls/credential.h", "libclient/shared/tls/secret.h"], SHELL),
+                 "libclient/shared/address/resolve.h", "libclient/shared/tls/credential.h",
+                 "libclient/shared/tls/secret.h"], SHELL),
 
     # The client library depends on nothing else in the tree except lease/api and paxos/base.
     # The engine is pure, except that it uses the heap (docs/internals/client.md).
