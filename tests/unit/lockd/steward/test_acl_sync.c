@@ -220,7 +220,9 @@ static void test_a_locked_copy_is_emptied_and_keeps_its_holder(void **state)
 {
     (void)state;
     must(OWN, open_session(1));
-    must(OWN, try_acquire(1, 1, "acl/team", LEASE_EXCLUSIVE));
+    struct lease_command old = try_acquire(1, 1, "acl/team", LEASE_EXCLUSIVE);
+    old.versions_back = LEASE_COMMAND_VERSION - (LEASE_VERSION_STEPS - 1); /* It locks a copy. */
+    must(OWN, old);
     must(ROOT, delete_any("acl/team"));
     must(ROOT, delete_any("acl"));
     copy_now();
