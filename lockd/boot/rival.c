@@ -8,6 +8,7 @@
 #include "lockd/peers/hello.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/time.h>
@@ -32,11 +33,13 @@ static void ask(const struct addrinfo *address, char ret_line[HELLO_REFUSAL_MAX 
     close(fd);
 }
 
-static bool is_answer(const char *line, const char *role, const char *cell)
+/* This replica itself may answer, if it has taken over the host of a lost one. */
+static bool is_answer(const char *line, const char *role, const struct config *config)
 {
     char expected[HELLO_REFUSAL_MAX + 1];
-    snprintf(expected, sizeof expected, "%s %s\n", role, cell);
-    return strcmp(line, expected) == 0;
+    const size_t size = (size_t)snprintf(expected, sizeof expected, "%s %s ", role, config->cell);
+    return strncmp(line, expected, size) == 0 &&
+           strtoul(line + size, /* endptr= */ NULL, 10) != config->replica;
 }
 
 struct rival rival_find(const struct config *config)
@@ -53,8 +56,8 @@ struct rival rival_find(const struct config *config)
             ask(at, line);
         }
         freeaddrinfo(list);
-        const bool is_alone = is_answer(line, HELLO_ONLY_MEMBER, config->cell);
-        if (is_alone || is_answer(line, HELLO_MASTER, config->cell)) {
+        const bool is_alone = is_answer(line, HELLO_ONLY_MEMBER, config);
+        if (is_alone || is_answer(line, HELLO_MASTER, config)) {
             return (struct rival){.address = peer->address, .is_alone = is_alone};
         }
     }

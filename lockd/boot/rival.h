@@ -3,7 +3,8 @@
  * rival.h -- finds a master that still serves the cell that is about to be recovered or restored.
  *
  * The new cell would grant the same locks.  The answers aren't authenticated, so they can only stop
- * a command, whose operator can then remove that address from the configuration.
+ * a command, or a cell in its first minute (lockd/loop/rival.c).  The operator can then remove that
+ * address from the configuration.
  */
 #ifndef LOCKD_BOOT_RIVAL_H
 #define LOCKD_BOOT_RIVAL_H

@@ -15,6 +15,7 @@
  *     identity.c  who a client is
  *     forward.c   forwarded clients
  *     cells.c     messages to and from the other cells of a group
+ *     rival.c     stops one of several restored copies of a cell
  *     http.c      what the HTTP port answers
  *     console/    the web console
  *     notify.c    reports to the service manager
@@ -153,6 +154,8 @@ struct loop {
     const char *restart; /* Not NULL: the reason to start again from the store. */
     enum paxos_end end;  /* Not NONE: the reason for which this replica must stop. */
     uint64_t end_ticket; /* It stops once this ticket is durable. */
+    ev_timer rival_timer; /* Of rival.c. */
+    bool has_rival;
 
     struct store_scrub damage; /* The last damage that was logged. */
 
@@ -328,6 +331,9 @@ void loop_log_limit(const char *principal, const struct limits_refusal *refusal,
 
 /* Which principals were refused lately; like loop_warning(), which includes these. */
 const char *loop_limits_warning(const struct loop *l, uint32_t at);
+
+/* Call when signals are blocked.  May later set `has_rival`, and end the loop. */
+void loop_watch_for_rival(struct loop *l);
 
 /* Opens the HTTP port, if there is to be one. */
 bool loop_open_http(struct loop *l, char ret_error[CONFIG_ERROR_MAX]);

@@ -654,6 +654,7 @@ static bool open_loop(struct loop *l, const struct booted *booted,
         return false;
     }
     loop_watch_certificates(l);
+    loop_watch_for_rival(l);
     loop_notify_start(l);
     service_warn_of_stalls(l->service, on_stall_ahead, l);
     return true;
@@ -755,7 +756,7 @@ enum loop_outcome loop_run(const struct config *config, struct booted *booted,
         log_end(&l);
     }
     boot_close(booted);
-    if (l.end != PAXOS_END_NONE && l.end != PAXOS_END_DIVERGED) {
+    if (l.has_rival || (l.end != PAXOS_END_NONE && l.end != PAXOS_END_DIVERGED)) {
         return LOOP_ENDED;
     }
     if (!opened || !written || l.end != PAXOS_END_NONE) {

@@ -48,7 +48,7 @@ enum {
 enum { HELLO_LINK_PLAIN = 'F', HELLO_LINK_TLS = 'T' };
 
 /* The only byte of a connection that asks whether this replica serves; see lockd/boot/rival.h.  The
- * answer is a line with one of these words and the cell's name, or with "no". */
+ * answer is a line with one of these words, the cell's name and the replica's id, or with "no". */
 enum { HELLO_QUESTION = 'Q' };
 #define HELLO_MASTER "master"
 #define HELLO_ONLY_MEMBER "only-member"

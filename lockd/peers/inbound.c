@@ -47,6 +47,7 @@ struct inbounds {
     uint32_t count;
     struct recent refused;
     char cell[STORE_CELL_MAX];
+    paxos_id replica;
     bool tls_only;
     struct handshake_thread *handshake_thread; /* NULL: there was no connection with TLS. */
     char *sealed; /* Encrypted input, and behind it its content. */
@@ -405,7 +406,7 @@ static void answer_question(struct inbound *in)
     const char *role = in->all->handler.role(in->all->handler.context);
     char line[HELLO_REFUSAL_MAX] = "no";
     if (role != NULL) {
-        snprintf(line, sizeof line, "%s %s", role, in->all->cell);
+        snprintf(line, sizeof line, "%s %s %u", role, in->all->cell, in->all->replica);
     }
     uint8_t question = 0; /* If it stayed unread, closing would reset the connection. */
     if (receive(in, &question, 1, /* flags= */ 0) == 1) {
@@ -505,7 +506,7 @@ static void on_deadline(struct ev_loop *loop, ev_timer *timer, int events)
 }
 
 struct inbounds *inbounds_new(struct ev_loop *loop, const struct inbound_handler *handler,
-                              const char *cell, bool tls_only)
+                              const char *cell, paxos_id replica, bool tls_only)
 {
     struct inbounds *all = calloc(1, sizeof *all);
     char *sealed = malloc(INBOUND_READ_SIZE + INBOUND_READ_SIZE + TLS_HELD_MAX);
@@ -518,6 +519,7 @@ struct inbounds *inbounds_new(struct ev_loop *loop, const struct inbound_handler
     all->sealed = sealed;
     all->loop = loop;
     all->handler = *handler;
+    all->replica = replica;
     all->tls_only = tls_only;
     snprintf(all->cell, sizeof all->cell, "%s", cell);
     return all;

@@ -53,7 +53,7 @@ struct inbound_handler {
 
 /* `tls_only`: refuse replicas without TLS.  NULL: out of memory. */
 struct inbounds *inbounds_new(struct ev_loop *loop, const struct inbound_handler *handler,
-                              const char *cell, bool tls_only);
+                              const char *cell, paxos_id replica, bool tls_only);
 void inbounds_free(struct inbounds *all); /* Takes NULL. */
 
 /* Ends the connections whose certificates `context` refuses. */

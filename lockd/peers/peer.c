@@ -199,7 +199,8 @@ struct peers *peers_new(struct ev_loop *loop, const struct peers_config *config,
                                             .certificates = inbound_certificates,
                                             .role = inbound_role,
                                             .context = all};
-    all->inbounds = inbounds_new(loop, &inbound, config->config->cell, config->tls_only);
+    all->inbounds = inbounds_new(loop, &inbound, config->config->cell, config->config->replica,
+                                 config->tls_only);
     for (uint32_t i = 0; i < config->members->count; i++) {
         if (config->members->member[i].id != config->config->replica) {
             (void)add_peer(all, &config->members->member[i]);

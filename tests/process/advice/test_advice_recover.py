@@ -57,6 +57,16 @@ def restore(replica: Replica, *options: str) -> str:
     return ok(replica.lockd("restore", replica.cell.folder / "backup", *options))
 
 
+def add_replica(cell: Cell, number: int) -> None:
+    new = cell.new_replica(number)
+    cell.replicas.append(new)
+    new.write_config()
+    ok(new.lockd("init", "--join"))
+    ok(cell.admin("member", "add", number, new.peer))
+    new.start()
+    wait_for_voters(cell, len(cell.replicas))
+
+
 @case("no second cell is made beside a master; the host joins its cell instead")
 def _() -> None:
     with Cell(3, **STEADY) as cell:
@@ -79,13 +89,28 @@ def _() -> None:
         other.start()
         cell.master()
         assert other.peer in fails(1, one.lockd("restore", backup))
-        new = cell.new_replica(4)
-        cell.replicas = [other, new]
-        new.write_config()
-        ok(new.lockd("init", "--join"))
-        ok(cell.admin("member", "add", 4, new.peer))
-        new.start()
-        wait_for_voters(cell, 2)
+        cell.replicas = [other]
+        add_replica(cell, 4)
+
+
+@case("of the copies that were restored on all hosts before any started, only one keeps running")
+def _() -> None:
+    with Cell(3, **STEADY) as cell:
+        fill(cell)
+        for replica in cell.replicas:
+            restore(replica)
+        first, second, _ = cell.replicas
+        first.start()
+        cell.master()
+        second.start(wait=False)
+        told(lambda: first.log() + second.log(), "run only one of the copies; delete the stores")
+        ended, kept = (first, second) if "replica.ended" in first.log() else (second, first)
+        assert ended.wait_exit() == 1 and kept.peer in ended.log(), ended.log()
+        kept.kill()  # It may have seen the other copy too.
+        ended.wipe()
+        kept.start()
+        cell.replicas = [kept]
+        add_replica(cell, 4)
 
 
 @case("init leads to a running cell, and init --join to a further or a replacing member")
