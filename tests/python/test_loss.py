@@ -484,6 +484,67 @@ def test_asyncio_block_ends_although_it_swallows_a_cancellation(endpoints: str, 
     lose_during(endpoints, outage, lambda: WAYS_TO_AWAIT[way](work()))
 
 
+async def after_a_timeout() -> None:
+    with contextlib.suppress(asyncio.CancelledError):
+        await asyncio.sleep(3600)
+    try:
+        await asyncio.wait_for(asyncio.sleep(3600), 0.01)
+    except asyncio.TimeoutError:
+        await work_off_a_backlog()
+
+
+async def after_a_cancellation() -> None:
+    child = asyncio.ensure_future(asyncio.sleep(3600))
+    child.cancel()
+    try:
+        await child
+    except asyncio.CancelledError:
+        await work_off_a_backlog()
+
+
+async def after_a_failed_task_group() -> None:
+    async def fail() -> None:
+        await asyncio.sleep(0)
+        raise ValueError
+
+    with contextlib.suppress(Exception):
+        await in_a_task_group(fail())
+    await asyncio.sleep(3600)
+
+
+@pytest.mark.parametrize("work", [after_a_timeout, after_a_cancellation, after_a_failed_task_group])
+def test_other_cancellations_dont_hide_a_loss(endpoints: str, outage: Any, work: Any) -> None:
+    async def lead() -> None:
+        async with lockd.aio.connect(endpoints, lease=LONG) as client:
+            with pytest.raises(lockd.LockLost):
+                async with client.lock("loss/other") as held:
+                    asyncio.get_running_loop().call_later(0.1, outage.begin, held)
+                    await work()
+            outage.end()
+
+    asyncio.run(lead())
+
+
+def test_consumer_of_a_generator_learns_of_its_loss(endpoints: str, outage: Any) -> None:
+    async def jobs(client: lockd.aio.Cell) -> Any:
+        async with client.lock("loss/generator") as held:
+            yield held
+
+    async def work() -> None:
+        async with lockd.aio.connect(endpoints, lease=LONG) as client:
+            generator = jobs(client)
+            with pytest.raises(lockd.LockLost):
+                try:
+                    async for held in generator:
+                        outage.begin(held)
+                        await asyncio.sleep(3600)
+                finally:
+                    await generator.aclose()
+            outage.end()
+
+    asyncio.run(work())
+
+
 def test_asyncio_worker_doesnt_outlive_its_block(endpoints: str, outage: Any) -> None:
     async def work() -> None:
         worker = asyncio.ensure_future(work_off_a_backlog())

@@ -60,7 +60,7 @@ class Block(Holding):
 
     _link: Link
     _task: Optional[asyncio.Task[Any]] = None  # That runs the block.
-    _cancels = 0  # Of the task, before the block.
+    _cancels = 0  # Of the task, that don't concern the block.
     _cancelled_by: Optional[Held] = None
 
     @property
@@ -91,18 +91,22 @@ class Block(Holding):
         if not (self._link.closed and self._task is asyncio.current_task()):
             self._cancelled_by = lost
             workers = cancel.awaited_tasks(self._task)
+            earlier = cancel.cancellations_in([self._task, *workers])
+            if not cancel.is_under_way(self._task):
+                self._cancels = _cancels(self._task)
             self._task.cancel()
-            self._link.loop.call_later(lost._margin * GRACE, self._cancel_again, workers, TURNS)
+            self._link.loop.call_later(lost._margin * GRACE, self._cancel_again, workers, earlier)
 
-    def _cancel_again(self, workers: List[Any], turns: int) -> None:
+    def _cancel_again(self, workers: List[Any], earlier: List[BaseException], turns: int = TURNS
+                      ) -> None:
         """`workers` have got the cancellation through the block's task, and may outlive it."""
         workers = [task for task in workers if not task.done()]
         runs = self._cancelled_by is not None and bool(self._cancelled_by._unreleased)
         tasks = [*workers, self._task] if runs and self._task and not self._task.done() else workers
-        if cancel.repeat_all(tasks) and turns > 1:
-            self._link.loop.call_soon(self._cancel_again, workers, turns - 1)
+        if cancel.repeat_all(tasks, earlier) and turns > 1:
+            self._link.loop.call_soon(self._cancel_again, workers, earlier, turns - 1)
         elif tasks:
-            self._link.loop.call_later(LOOK, self._cancel_again, workers, TURNS)
+            self._link.loop.call_later(LOOK, self._cancel_again, workers, earlier)
 
     async def __aenter__(self: B) -> B:
         """Raises: LockLost."""
@@ -138,8 +142,10 @@ class Block(Holding):
             raise asyncio.CancelledError from lost
         if lost is None or isinstance(error, LockLost):
             return
-        if error is None or isinstance(error, Exception) or (
-                cause is not None and isinstance(error, asyncio.CancelledError)):
+        # The cancellation of a generator's consumer arrives here as the closing of the generator.
+        is_cancelled = isinstance(error, asyncio.CancelledError) or (
+            isinstance(error, GeneratorExit) and task is asyncio.current_task())
+        if error is None or isinstance(error, Exception) or (cause is not None and is_cancelled):
             raise lost from error
 
 
