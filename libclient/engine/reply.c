@@ -193,11 +193,12 @@ static bool can_retry_in_time(const struct call *c, uint64_t now_ms,
 
 /* Whether the replicated state has reached a limit.  It remembers the outcome of a session's
  * request, so it has executed no earlier attempt either.  A refusal with a time to retry isn't
- * remembered. */
+ * remembered.  A name that is invalid was so in every attempt. */
 static bool is_settled(const struct call *c, const struct wire_reply *reply)
 {
-    return reply->error == WIRE_OVERLOADED && reply->has_position && reply->retry_ms == 0 &&
-           c->session != NULL;
+    return reply->error == WIRE_BAD_NAME ||
+           (reply->error == WIRE_OVERLOADED && reply->has_position && reply->retry_ms == 0 &&
+            c->session != NULL);
 }
 
 /* Whether the cell has returned the same refusal from its log twice.  It is then the stored

@@ -191,7 +191,10 @@ func (k *call) sendCommand(ctx context.Context, l *link) (*result, *Error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	data := &err.data
-	k.lostAttempt = !data.Final && data.Retry != "new" && (k.lostAttempt || data.MaybeExecuted)
+	// A grant would have been repeated. If `denied` concerns the connection, the session ends.
+	isRefused := k.method == "lock.acquire" && (err.Code == ErrDenied.Code || err.Code == "bad_name")
+	k.lostAttempt = !data.Final && !isRefused && data.Retry != "new" &&
+		(k.lostAttempt || data.MaybeExecuted)
 	if err.Code == codeExpired {
 		c.expired(s, err)
 	} else if data.Bind != "" {

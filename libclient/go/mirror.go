@@ -22,13 +22,24 @@ type Mirror struct {
 	mu     sync.Mutex
 	newest Snapshot
 	err    error
+	logf   func(format string, args ...any) // Nil once the end is logged.
+	name   string
 }
 
-// Files returns the newest snapshot.
+// Files returns the newest snapshot. If the mirror has ended, it logs that once.
 func (m *Mirror) Files() Snapshot {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.logEnd()
 	return m.newest
+}
+
+// logEnd needs mu.
+func (m *Mirror) logEnd() {
+	if m.err != nil && m.logf != nil {
+		go m.logf("lockd: the mirror of %s has ended: %v", m.name, m.err)
+		m.logf = nil
+	}
 }
 
 // Err returns why the mirror has ended, or nil.
@@ -54,7 +65,7 @@ func (c *Client) Mirror(ctx context.Context, name string) (*Mirror, error) {
 		return nil, err
 	}
 	snapshots := make(chan Snapshot, 1)
-	m := &Mirror{C: snapshots}
+	m := &Mirror{C: snapshots, logf: c.config.Logf, name: w.name}
 	m.publish(t, snapshots)
 	c.spawn(func() { m.follow(ctx, t, snapshots) })
 	return m, nil
@@ -74,12 +85,11 @@ func (m *Mirror) follow(ctx context.Context, t *tree, snapshots chan Snapshot) {
 			m.publish(t, snapshots)
 		}
 	}
-	if ctx.Err() == nil && err != error(ErrClosed) {
-		go t.watch.client.config.Logf("lockd: the mirror of %s has ended: %v", t.watch.name, err)
-	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.err = err
+	if m.err = err; ctx.Err() == nil && err != error(ErrClosed) {
+		m.logEnd()
+	}
 }
 
 func (m *Mirror) publish(t *tree, snapshots chan Snapshot) {

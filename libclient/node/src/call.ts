@@ -207,7 +207,10 @@ export class Call<T> {
 
   /** Notes what the error proves about the command. */
   private noteRefusal({ code, data }: LockdError): void {
-    this.hasLostAttempt = data.final !== true && data.retry !== "new" &&
+    // A grant would have been repeated.  If `denied` concerns the connection, the session ends.
+    const isRefused = this.request.method === "lock.acquire" &&
+      (code === "denied" || code === "bad_name");
+    this.hasLostAttempt = data.final !== true && !isRefused && data.retry !== "new" &&
       (this.hasLostAttempt || data.maybe_executed === true);
     this.lostAt = data.maybe_executed === true ? now() : this.lostAt;
     if (code === "session_expired" && this.session !== undefined) {

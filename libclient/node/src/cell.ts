@@ -58,7 +58,7 @@ export class Cell {
   /** @internal */
   constructor(private readonly engine: Engine) {}
 
-  /** Releases all locks, so stop using them first. */
+  /** Releases all locks, so stop using them first.  Work under `withLock()` gets 3 s to stop. */
   close(): Promise<void> {
     return (this.closing ??= this.engine.close());
   }
@@ -278,12 +278,17 @@ export class Cell {
   }
 
   private async use<T>(held: Usable<Held>, work: (held: Held) => T | Promise<T>): Promise<T> {
+    const running = (async (): Promise<T> => {
+      const value = await work(held);
+      if (typeof value === "object" && value !== null) {
+        await finish(value);
+      }
+      return value;
+    })();
+    this.engine.works.add(running);
     let result: T;
     try {
-      result = await work(held);
-      if (typeof result === "object" && result !== null) {
-        await finish(result);
-      }
+      result = await running.finally(() => this.engine.works.delete(running));
     } catch (error) {
       // Work that the lock's signal has aborted throws an error of its own, such as AbortError.
       const lost: unknown = held.valid ? undefined : held.signal.reason;

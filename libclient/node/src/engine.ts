@@ -8,8 +8,8 @@ import type { Claim } from "./lock";
 import { Master } from "./master";
 import { type Settings, splitList } from "./options";
 import type { EphemeralFile } from "./registration";
-import { KEEPALIVES_PER_LEASE, type Opened, Session } from "./session";
-import { now, pause } from "./time";
+import { KEEPALIVES_PER_LEASE, type Opened, Session, STOP_MS } from "./session";
+import { now, pause, within } from "./time";
 
 const TICK_MS = 50;
 const GRACE_MS = 45_000; // How long a session without locks outlasts its lease.
@@ -26,6 +26,7 @@ interface Visit {
 export class Engine {
   /** The locks that the client holds or awaits. */
   readonly claims = new Set<Claim>();
+  readonly works = new Set<Promise<unknown>>(); // Those of withLock() that are running.
   /**
    * The last registration of each name, until its handle is closed.
    *
@@ -141,6 +142,9 @@ export class Engine {
     const error = new LockdError("lock_lost", "the client was closed");
     [...this.claims].forEach((claim) => claim.stop(error));
     const used = new Set([...this.claims].flatMap((claim) => claim.sessions));
+    if (this.works.size > 0) { // They get as much time to stop as after any other loss.
+      await within(Promise.allSettled(this.works), STOP_MS, undefined, ignore).catch(ignore);
+    }
     const limitMs = Math.min(this.settings.timeoutMs, this.settings.leaseMs);
     const close = (session: Session): Promise<unknown> =>
       Call.inSession(this, session, "session.close", {})

@@ -6,7 +6,7 @@ import { now } from "./time";
 import { Window } from "./window";
 
 const DRIFT = 0.01;
-const STOP_MS = 3000; // The program's time to stop before the lease really ends.
+export const STOP_MS = 3000; // The program's time to stop before the lease really ends.
 const ACK_RANGES_MAX = 16;
 /** One more than elsewhere, because a busy event loop delays both the request and the reply. */
 export const KEEPALIVES_PER_LEASE = 4;

@@ -9,6 +9,7 @@ import java.util.Map;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
@@ -277,7 +278,21 @@ final class Habits {
     client.watch(name).start();
     client.mirror(name);
     client.register(name + "/file", "");
+    CountDownLatch begun = new CountDownLatch(1);
+    CountDownLatch stopped = new CountDownLatch(1);
+    new Thread(new FutureTask<>(() -> client.withLock(name + "/work", lock -> {
+      begun.countDown();
+      try {
+        Thread.sleep(60_000);
+      } catch (InterruptedException loss) {
+        Thread.sleep(300);
+        stopped.countDown();
+      }
+      return null;
+    }))).start();
+    begun.await();
     client.close();
+    expect(stopped.getCount() == 0, "the lock was released before its work had stopped");
     threads().forEach(thread -> faults.add(thread + " still runs"));
   }
 

@@ -141,7 +141,15 @@ module.exports = {
     await cell.lock(`${name}/lock`);
     const waiting = cell.lock(`${name}/lock`, { timeoutMs: 60_000 }).catch((error) => error.code);
     const [, registration] = await Promise.all([cell.mirror(name), cell.register(`${name}/f`, "")]);
+    let step;
+    await new Promise((begun) => cell.withLock(`${name}/work`, async ({ signal }) => {
+      begun();
+      await once(signal, "abort");
+      await sleep(300);
+      step = "finished";
+    }).catch(() => {}));
     await cell[Symbol.asyncDispose]();
+    yield* step === "finished" ? [] : ["the lock was released before its work had stopped"];
     await breathe();
     yield* resources();
     yield* await waiting === "closed" && registration.signal.reason?.code === "closed" ? []

@@ -207,6 +207,23 @@ def _(t):
     write.result()
 
 
+@scenario("a refused acquire whose first reply is lost costs no other lock", {
+    "C": "its driver has one lock at a time; Python has the same engine", "lockctl": ONE_COMMAND})
+def _(t):
+    ask = t.connect()
+    held = t.lock(ask)
+    held.result()
+    for name in f"{t.name}/https://example.com", "acl/mine":
+        def lose_reply():
+            t.uplink.on_reply = lambda: None
+            t.uplink.refuse()
+            t.uplink.mend()
+
+        t.uplink.on_reply = lose_reply
+        assert code_of(t.lock(ask, name)) not in ("ok", "unavailable", "unknown_outcome")
+        assert ask("valid", held)["valid"], name
+
+
 @scenario("an error names the path, and the rule or the missing right")
 def _(t):
     ask = t.connect()

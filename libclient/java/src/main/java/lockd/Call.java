@@ -306,7 +306,10 @@ final class Call {
 
   /** Notes what the error proves about the command. */
   private void noteRefusal(LockdException error) {
-    hasLostAttempt = !Json.flag(error.data, "final") && !error.retry().equals("new")
+    // A grant would have been repeated.  If `denied` concerns the connection, the session ends.
+    boolean isRefused = method.equals("lock.acquire")
+        && (error.is(LockdException.DENIED) || error.is("bad_name"));
+    hasLostAttempt = !Json.flag(error.data, "final") && !isRefused && !error.retry().equals("new")
         && (hasLostAttempt || Json.flag(error.data, "maybe_executed"));
     lostAt = Json.flag(error.data, "maybe_executed") ? Clock.now() : lostAt;
     synchronized (engine) {

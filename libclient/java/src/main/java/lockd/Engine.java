@@ -35,6 +35,8 @@ final class Engine {
   final UnusedRequests unusedRequests = new UnusedRequests();
   /** The last registration of each name, until its handle is closed. */
   final Map<String, Registration> registrations = new ConcurrentHashMap<>();
+  // The ends of the works that run under withLock(), and their threads.
+  final Map<CompletableFuture<Void>, Thread> works = new ConcurrentHashMap<>();
   final List<Session> sessions = new ArrayList<>();
   /** The locks that the client holds or awaits. Its forEach() needs no memory. */
   final Set<HeldLock> locks = Collections.newSetFromMap(new HashMap<>());
@@ -156,6 +158,14 @@ final class Engine {
       }
       closed = true;
       locks.forEach(lock -> lock.stop("the client was closed"));
+    }
+    long stopDeadline = Clock.now() + Session.STOP_MS; // As after any other loss.
+    works.forEach((end, thread) -> {
+      if (thread != Thread.currentThread()) {
+        Threads.awaitUninterruptibly(end, stopDeadline);
+      }
+    });
+    synchronized (this) {
       for (Session session : sessions) {
         boolean isUsed = locks.stream().anyMatch(lock -> lock.sessions.contains(session));
         long deadline = !isUsed ? Clock.now() + IDLE_CLOSE_MS

@@ -25,7 +25,7 @@ public final class HeldLock implements AutoCloseable {
   List<Session> sessions = List.of();
   boolean held;
   HeldLock nextUnreported;
-  private final Engine engine;
+  final Engine engine;
   private final String name;
   private Thread holder; // The thread to interrupt at a loss, or null.
   private long interruptBy; // Is 0 unless the interrupt is still due.

@@ -66,7 +66,10 @@ public final class LockdClient implements AutoCloseable {
     throw trouble;
   }
 
-  /** Releases all locks, so stop using them first, and ends the client's threads. */
+  /**
+   * Releases all locks, so stop using them first, and ends the client's threads. Work that other
+   * threads run under {@code withLock()} gets 3 s to stop.
+   */
   @Override
   public void close() {
     engine.close();

@@ -11,6 +11,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Flow;
@@ -26,8 +27,15 @@ final class LockedWork {
       throws E, InterruptedException {
     T result;
     try {
-      result = work.run(lock);
-      finish(lock, result);
+      CompletableFuture<Void> end = new CompletableFuture<>();
+      lock.engine.works.put(end, Thread.currentThread());
+      try {
+        result = work.run(lock);
+        finish(lock, result);
+      } finally {
+        lock.engine.works.remove(end);
+        end.complete(null);
+      }
     } catch (Exception | Error failure) {
       try {
         lock.endBlock();

@@ -42,6 +42,10 @@ public final class Registration implements AutoCloseable {
     // The last requests of an earlier registration must not follow those of this one.
     (earlier != null ? earlier.closed : CompletableFuture.completedFuture(null))
         .thenRun(() -> engine.background(this::keep));
+    if (engine.closed) { // Its threads may have ended.
+      created.completeExceptionally(
+          new LockdException(LockdException.CLOSED, "the client is closed"));
+    }
     try {
       Link.await(created, deadline);
     } catch (TimeoutException e) {

@@ -10,7 +10,7 @@ import java.util.concurrent.Semaphore;
 
 /** A session in one cell. The engine's monitor guards its fields. */
 final class Session {
-  private static final long STOP_MS = 3000; // To stop before the lease really ends.
+  static final long STOP_MS = 3000; // To stop before the lease really ends.
   private static final int ACK_RANGES_MAX = 16;
   static final int WINDOW = 128; // The cell stores at most 256 unacknowledged outcomes.
 
