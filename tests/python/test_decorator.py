@@ -7,7 +7,9 @@ import asyncio
 import contextlib
 import functools
 import inspect
+import sys
 import threading
+import warnings
 from concurrent.futures import Future, ThreadPoolExecutor
 
 import pytest
@@ -157,3 +159,24 @@ def test_wrong_arguments_are_refused_before_the_first_call():
             request(print)
     with pytest.raises(TypeError, match="lambda order: f'orders/{order}'"):
         client.lock("orders/{order}")(lambda order: None)
+
+
+def test_result_may_contain_proxies_and_cancelled_tasks(endpoints: str) -> None:
+    class Lazy:
+        @property
+        def __class__(self):
+            raise LookupError("the proxy was evaluated")
+
+    async def work() -> None:
+        async with lockd.aio.connect(endpoints) as cell:
+            @cell.lock("decorator/proxies")
+            async def race():
+                loser = asyncio.ensure_future(asyncio.sleep(3600))
+                loser.cancel()
+                return [{loser}] if sys.version_info >= (3, 11) else [], [Lazy()]
+
+            with warnings.catch_warnings():
+                warnings.simplefilter("error")
+                assert len(await race()) == 2
+
+    asyncio.run(work())

@@ -455,7 +455,20 @@ async def until_finally(work: Any) -> None:
         await asyncio.gather(task, return_exceptions=True)
 
 
+class Awaitable:
+    def __init__(self, work: Any) -> None:
+        self.work = work
+
+    def __await__(self) -> Any:
+        return (yield from self.work.__await__())
+
+
+async def behind_an_awaitable(work: Any) -> None:
+    await Awaitable(work)
+
+
 WAYS_TO_AWAIT = {
+    "awaitable": behind_an_awaitable,
     "directly": lambda work: work,
     "task": asyncio.ensure_future,
     "gather": lambda work: asyncio.gather(work, asyncio.sleep(3600), return_exceptions=True),

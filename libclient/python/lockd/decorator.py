@@ -9,6 +9,7 @@ import functools
 import gc
 import inspect
 import itertools
+import types
 import warnings
 from typing import Any, Callable, Dict, Iterator, List, Optional, Tuple, TypeVar
 
@@ -55,25 +56,30 @@ def stop_if_unfinished(item: Any) -> bool:
     return inspect.isasyncgen(item) or isinstance(item, _LAZY)
 
 
+def _is_a(item: object, kinds: Any) -> bool:
+    """Unlike isinstance(), this doesn't make a lazy proxy load its object."""
+    return issubclass(type(item), kinds)
+
+
 def _is_work(item: object) -> bool:
-    return is_future(item) or inspect.iscoroutine(item)
+    return is_future(item) or _is_a(item, types.CoroutineType)
 
 
 def _is_pending(item: Any) -> bool:
     if is_future(item):
-        return not item.done()
-    return inspect.iscoroutine(item) and item.cr_frame is not None
+        return not (item.done() or hasattr(item, "cancelling") and item.cancelling() > 0)
+    return _is_a(item, types.CoroutineType) and item.cr_frame is not None
 
 
 def _contents_of(part: Any) -> List[List[Any]]:
     """A collection's items, a dictionary's keys and its values, or a future's result.  Runs no
     code of a subclass, and doesn't retrieve a future's exception."""
-    if issubclass(type(part), dict):
+    if _is_a(part, dict):
         return [list(dict.keys(part)), list(dict.values(part))]
-    if issubclass(type(part), type({}.items())):
+    if _is_a(part, type({}.items())):
         return [[key for key, _ in part], [value for _, value in part]]
-    if issubclass(type(part), _COLLECTIONS):
-        return [list(kind.__iter__(part)) for kind in _COLLECTIONS if issubclass(type(part), kind)]
+    if _is_a(part, _COLLECTIONS):
+        return [list(kind.__iter__(part)) for kind in _COLLECTIONS if _is_a(part, kind)]
     return [[getattr(part, "_result", None)]] if is_future(part) else []
 
 
@@ -92,7 +98,7 @@ def _pending_in(result: object) -> Iterator[Tuple[object, bool]]:
             for pending in itertools.islice(filter(_is_pending, tracked), 1):
                 yield pending, is_bare and all(map(_is_work, items))
             are_bare = is_bare and all(
-                _is_work(each) or isinstance(each, (dict, *_COLLECTIONS)) for each in items)
+                _is_work(each) or _is_a(each, (dict, *_COLLECTIONS)) for each in items)
             new = {id(each): (each, are_bare) for each in tracked if id(each) not in seen}
             seen.update(new)
             parts.extend(new.values())

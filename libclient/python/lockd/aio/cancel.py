@@ -10,9 +10,13 @@ from __future__ import annotations
 
 import asyncio
 import gc
-import inspect
 import sys
 from typing import Any, Iterable, Iterator, List, Mapping, Tuple
+
+# The attribute with what an object of each type awaits.  Wrappers have none.
+_AWAITED = {"coroutine": "cr_await", "async_generator": "ag_await", "generator": "gi_yieldfrom",
+            "async_generator_asend": None, "async_generator_athrow": None,
+            "coroutine_wrapper": None, "anext_awaitable": None}
 
 
 def awaited_tasks(task: Any) -> List[Any]:
@@ -85,11 +89,17 @@ def _repeat(task: Any, earlier: List[BaseException]) -> bool:
 def _coroutines(task: Any) -> Iterator[Any]:
     """The task's coroutine, the one that it awaits, and so on."""
     each = task.get_coro()
-    while inspect.iscoroutine(each) or inspect.isasyncgen(each):
-        yield each
-        each = each.cr_await if inspect.iscoroutine(each) else each.ag_await
-        if type(each).__name__.startswith("async_generator_"):  # One step of such a generator.
-            each = next(filter(inspect.isasyncgen, gc.get_referents(each)), None)
+    while _is_link(each):
+        awaited = _AWAITED[type(each).__name__]
+        if awaited is None:
+            each = next(filter(_is_link, gc.get_referents(each)), None)
+        else:
+            yield each
+            each = getattr(each, awaited)
+
+
+def _is_link(item: object) -> bool:
+    return type(item).__name__ in _AWAITED and type(item).__module__ == "builtins"
 
 
 def _call_of_asyncio(coroutines: List[Any]) -> Tuple[str, Mapping[str, Any]]:
