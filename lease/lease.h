@@ -216,6 +216,7 @@ struct lease_counts {
     uint64_t delayed;
     uint64_t delayable; /* Holders and waiters that have asked for a lock-delay. */
     uint64_t opens; /* Openers of ephemeral nodes. */
+    uint64_t quotas; /* Of principals. */
     uint64_t history_bytes;
     uint64_t content_bytes;
     uint64_t memory_bytes; /* Allocated and not yet released. */
@@ -251,6 +252,8 @@ struct lease_quota {
     uint16_t path_size;
     uint64_t key[2]; /* Zero it before the first lease_quota_next(). */
 };
+
+bool lease_has_quota(const struct lease_state *l, struct bytes principal);
 
 /* The quota because of which the last lease_apply() has refused its command. False: none. */
 bool lease_quota_refusing(const struct lease_state *l, struct lease_quota *ret_quota);
@@ -354,6 +357,7 @@ struct lease_session {
     uint32_t waiting; /* Claims that wait for a lock. */
     uint32_t results; /* Stored outcomes: the client has not acknowledged them. */
     uint32_t opens;   /* Its openers of ephemeral nodes. */
+    uint32_t last_xid; /* Of a ZooKeeper session's last write; 0: unknown. */
     bool cache;       /* The client may cache what it reads. */
     /* An operator has ended it. Its commands get LEASE_NO_SESSION, and no master may renew its
      * lease. It holds its locks until it expires. */

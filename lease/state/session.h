@@ -58,7 +58,7 @@ struct session {
     uint64_t charged_bytes;      /* See owner_charge_session(). */
     uint64_t secret_hash[2];
     uint64_t opened_wall_ms;
-    uint64_t ack_floor;
+    uint64_t ack_floor;    /* For a ZooKeeper session: the xid of its last write. */
     uint64_t cleanup_slot; /* If it has ended: the last slot that has cleared its holdings. */
     struct lease_range *ranges; /* Acknowledged ids above the floor: ascending, with gaps. */
     uint32_t ranges_count;

@@ -402,6 +402,11 @@ enum lease_rc machine_znode(struct lease_state *l, const struct lease_at *at,
     if (raise_timeout(l, c, session)) {
         return LEASE_OK;
     }
+    if (lease_command_version(c) >= LEASE_VERSION_STEPS) {
+        struct reader head = reader_over(c->packet);
+        session->ack_floor = read_u32(&head);
+        record_changed(l, &session->record);
+    }
     struct writing x = {
         .l = l, .session = c->target.session, .identities = c->identities, .wall_ms = wall_ms};
     ret_result->znode_reply = execute_request(&x, c->packet);

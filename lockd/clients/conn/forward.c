@@ -210,7 +210,9 @@ static void act(struct conn_forward *f, enum forward_action action, uint64_t now
     case FORWARD_HOLD:
         break;
     case FORWARD_DIAL:
-        conn_link_dial(f, now_ms);
+        if (!conn_kill_if_abandoned(c)) {
+            conn_link_dial(f, now_ms);
+        }
         break;
     case FORWARD_SERVE:
         c->use = CONN_PARSES;

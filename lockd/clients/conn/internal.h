@@ -121,6 +121,7 @@ struct conn {
     bool deep;          /* ...and although many large replies are expected. */
     bool zookeeper;     /* It carries ZooKeeper's packets, which `tags` only counts. */
     bool has_word;      /* It began with a four-letter word instead. */
+    bool resumes;       /* Its next packet is a handshake for an existing session. */
     uint32_t packets;   /* How many packets it has taken. */
     bool used_session;  /* Has carried a session's requests or watches. */
     bool stranger;      /* Has no principal yet, so it stays in conns.without_request. */
@@ -389,6 +390,10 @@ size_t conn_handle_packets(struct conn *c, uint64_t now_ms, const char *data, si
 
 /* Answers no more requests, sends what is left, and then closes the connection. */
 void conn_end_packets(struct conn *c, uint64_t now_ms);
+
+/* A handshake whose client has already left would take the session from the client's new
+ * connection.  Returns true if this connection had such a handshake. */
+bool conn_kill_if_abandoned(struct conn *c);
 
 /* word.c.  All but the first do nothing unless the connection has a word. */
 

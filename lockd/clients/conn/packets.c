@@ -14,6 +14,7 @@
 #include "lockd/os/clock.h"
 #include "lockd/os/trace.h"
 
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -74,6 +75,24 @@ static void refuse_length(struct conn *c, uint64_t now_ms, uint32_t length)
     conn_end_packets(c, now_ms);
 }
 
+static bool resumes_session(struct reader r, uint32_t length)
+{
+    const uint8_t *packet = read_raw(&r, length);
+    struct zk_connect hello;
+    return packet != NULL && zk_connect_decode(bytes_of(packet, length), &hello) &&
+           hello.session != 0;
+}
+
+bool conn_kill_if_abandoned(struct conn *c)
+{
+    struct pollfd end = {.fd = c->fd, .events = POLLRDHUP};
+    const bool is_abandoned = c->resumes && poll(&end, 1, /* timeout= */ 0) == 1;
+    if (is_abandoned) {
+        conn_kill(c, "its client has left before the handshake was answered");
+    }
+    return is_abandoned;
+}
+
 size_t conn_handle_packets(struct conn *c, uint64_t now_ms, const char *data, size_t size)
 {
     struct reader r = reader_over(bytes_of(data, size));
@@ -90,8 +109,11 @@ size_t conn_handle_packets(struct conn *c, uint64_t now_ms, const char *data, si
             pass_on(c, now_ms, CONN_WORD, bytes_of(data, word_size(data)));
             return size;
         }
+        c->resumes = c->packets == 0 && resumes_session(r, length);
         if (length > ZK_PACKET_MAX) {
             refuse_length(c, now_ms, length);
+        } else if (conn_kill_if_abandoned(c)) {
+            break;
         } else if (c->use == CONN_UNASKED) {
             conn_mark_requested(c);
             (void)conn_forward_begin(c, /* is_link= */ false, now_ms);

@@ -283,9 +283,12 @@ void conn_unready(struct conn *c)
 void conn_on_readable(struct ev_loop *loop, ev_io *io, int events)
 {
     (void)loop;
-    (void)events;
     struct conn *c = io->data;
     struct conns *all = c->all;
+    if ((events & EV_ERROR) != 0) {
+        conn_kill(c, "the kernel can't watch its socket");
+        return;
+    }
     all->readable++;
     if (c->ready) {
         return; /* The sweep of a worker polls its loop a second time before the turn. */

@@ -87,6 +87,7 @@ struct zk_connection {
     uint32_t hello_size;
     bool has_read_only; /* See struct zk_connect. */
     int64_t last_zxid;  /* Likewise. */
+    bool has_numbered;  /* It has sent a request with an ordinary xid. */
     uint8_t *identities;
     uint32_t identities_size, identities_count;
 

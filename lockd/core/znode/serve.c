@@ -19,6 +19,8 @@ enum {
     THROTTLES_PER_TIMEOUT = 6,
 };
 
+#define ABOVE_XIDS (UINT64_C(1) << 32) /* The state takes lower ids for acknowledged. */
+
 enum progress { WAITS, QUEUED, ANSWERED };
 
 static void delay(struct service *s, struct zk_connection *c, uint64_t until_ms)
@@ -235,6 +237,22 @@ static bool waits_for_events(struct service *s, struct zk_connection *c, const s
     return c->first_held != NULL && (sets_watches(q) || q->type == ZK_CLOSE_SESSION);
 }
 
+/* A client may send requests behind its handshake, give the connection up, and continue on another
+ * one.  If that handshake arrives late, its first xid precedes that of the session's last write.
+ * Some clients instead count from 0 or 1 on each connection, as does a new process, which also has
+ * no zxid. */
+static bool is_abandoned(const struct service *s, struct zk_connection *c, int32_t xid)
+{
+    enum { XIDS_HALF = 1 << 30 }; /* They wrap around. */
+    struct lease_session session;
+    if (c->has_numbered || xid < 0) {
+        return false;
+    }
+    c->has_numbered = true;
+    return xid > 1 && c->last_zxid > 0 && lease_session_get(s->state, c->session->id, &session) &&
+           session.last_xid - (uint32_t)xid < XIDS_HALF;
+}
+
 /* Call it when no earlier request of the connection waits. */
 static enum progress serve(struct service *s, struct zk_connection *c,
                            const struct zookeeper_request *request)
@@ -244,6 +262,10 @@ static enum progress serve(struct service *s, struct zk_connection *c,
         return WAITS;
     }
     enum zk_error error = zk_request_decode(request->packet, &q);
+    if (is_abandoned(s, c, q.xid)) {
+        zk_close(s, c, "its session has sent later requests on another connection");
+        return WAITS;
+    }
     if (zk_admit(s, c, q.type, request->packet.size) > s->now_ms) {
         delay(s, c, c->not_before_ms);
         return WAITS;
@@ -262,7 +284,7 @@ static enum progress serve(struct service *s, struct zk_connection *c,
         return WAITS;
     }
     if (q.type == ZK_CLOSE_SESSION) {
-        struct lease_command command = {.type = LEASE_CMD_SESSION_CLOSE, .request = 1};
+        struct lease_command command = {.type = LEASE_CMD_SESSION_CLOSE, .request = ABOVE_XIDS};
         return queue_command(s, c, &command);
     }
     return answer(s, c, request, &q, error);

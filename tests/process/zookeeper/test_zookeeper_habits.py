@@ -73,6 +73,47 @@ def _():
         assert leases() == [60_000]
 
 
+def late_write(client):
+    """What Java's client sends to a replica that doesn't answer, before it tries the next one."""
+    write = client.encode(zk.set_data("/a", b"old"))
+    client.due.clear()
+    return zk.handshake(client.session, zxid=client.zxid) + write
+
+
+@case("a write behind a late handshake doesn't overtake the session's later writes")
+def _():
+    with Cell(zookeeper=True, **FIRM) as cell:
+        master = cell.start()
+        wait_for("level 14", lambda: master.status()["level"] >= 14)
+        with connect(master) as client:
+            client.ok(zk.create("/a"))
+            packets = late_write(client)
+            client.ok(zk.set_data("/a", b"new"))
+        master.kill()
+        for replica in cell.master(), *cell.followers():
+            with connect(replica) as other, zk.Connection(replica.zookeeper) as late:
+                late.write(packets)
+                late.packet()
+                assert late.rest() == b"" and other.ok(zk.get_data("/a"))[0] == b"new"
+        with connect(cell.master(), client.session, zxid=client.zxid) as restarted:
+            restarted.ok(zk.set_data("/a", b"kazoo counts from 1 again"))
+            restarted.ok(zk.close_session())
+
+
+@case("a handshake whose client has left doesn't take the session from its new connection")
+def _():
+    with Cell(zookeeper=True, **FIRM) as cell:
+        master, follower = cell.start(), cell.followers()[0]
+        with connect(master) as client:
+            client.ok(zk.create("/a"))
+            follower.pause()
+            with zk.Connection(follower.zookeeper) as late:
+                late.write(late_write(client))
+            follower.resume()
+            with connect(follower) as other:
+                assert other.ok(zk.get_data("/a"))[0] == client.ok(zk.get_data("/a"))[0] == b""
+
+
 def figures(replica):
     return dict(line.split("\t") for line in zk.word(replica.zookeeper, "mntr").splitlines())
 

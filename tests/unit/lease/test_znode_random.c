@@ -172,6 +172,9 @@ static void write_at_random(struct run *run)
         operations[0].size = rng_between(&run->rng, 1, 3) * ZNODE_PIECE_MAX + count % 2;
     }
     run->f.identities = ANY_OF(run, identities);
+    /* A session records the xid even of a write that fails, and all packets here have the same. */
+    const struct operation in_vain = {ZK_DELETE, "/none", .number = ZK_ANY_VERSION};
+    apply_to_both(run, znode_command(&run->f, packet_of(&in_vain, 1)));
     const uint64_t digest = lease_digest(run->f.l);
     struct reader reply =
         reader_over(apply_to_both(run, znode_command(&run->f, packet_of(operations, count))));

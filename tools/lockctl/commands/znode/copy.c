@@ -178,6 +178,9 @@ static enum exit_code judge(const struct lockctl *ctl, struct copy *copy, struct
     const struct znode_entry *entry = &znode->entry;
     const bool is_ephemeral = entry->stat.owner != 0 && entry->stat.children == 0;
     znode->is_skipped = is_reserved(path_of(znode)) || is_ephemeral;
+    if (!is_readable && strcmp(path_of(znode), "/zookeeper") == 0) {
+        print_error(ctl, path_of(znode), "warning: it is unreadable, so its children are skipped");
+    }
     if (znode->is_skipped) {
         *(is_ephemeral ? &copy->ephemerals : &copy->reserved) += 1;
         return EXIT_DONE;
