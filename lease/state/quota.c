@@ -191,6 +191,7 @@ void quota_remove(struct lease_state *l, struct quota *quota)
     if (quota->directory != NULL) {
         quota->directory->limited = false;
     } else {
+        l->counts.quotas--;
         quota->owner->quota = NULL;
         owner_unref(l, quota->owner);
         quota->owner = NULL;
@@ -210,6 +211,7 @@ static struct quota *add_quota(struct lease_state *l, struct record_key key,
     } else {
         quota->owner = owner_intern(l, owner);
         quota->owner->quota = quota;
+        l->counts.quotas++;
     }
     record_added(l, &quota->record, key);
     return quota;
@@ -344,6 +346,12 @@ void quota_view(const struct lease_state *l, const struct quota *quota,
     if (quota->directory != NULL) {
         ret_quota->path_size = (uint16_t)node_path(quota->directory, ret_quota->path);
     }
+}
+
+bool lease_has_quota(const struct lease_state *l, struct bytes principal)
+{
+    const struct owner *owner = owner_find(l, principal);
+    return owner != NULL && owner->quota != NULL;
 }
 
 bool lease_quota_refusing(const struct lease_state *l, struct lease_quota *ret_quota)

@@ -23,6 +23,15 @@ static bool is_named(const struct wire_request *request)
     return operation_is(request->method, OP_NAMES_NODE) || request->name.size > 0;
 }
 
+/* A quota is the remedy for a shortage, so only a flood of them is refused. */
+static bool is_excess_quota(const struct service *s, const struct wire_request *request)
+{
+    enum { QUOTAS_IN_SHORTAGE_MAX = 4096 };
+    return s->cell_shortages != 0 && request->sets_quota && request->owner.size > 0 &&
+           lease_counts(s->state).quotas >= QUOTAS_IN_SHORTAGE_MAX &&
+           !lease_has_quota(s->state, request->owner);
+}
+
 /* Proposes a change of the cell's settings.  `path` is the directory whose quota is set, if any. */
 static void request_configure(struct service *s, const struct wire_request *request,
                               struct bytes path)
@@ -32,6 +41,9 @@ static void request_configure(struct service *s, const struct wire_request *requ
     }
     if (s->level < PAXOS_LEVEL_SETTINGS) {
         reply_to(s, request, SERVICE_NOT_POSSIBLE)->members_rc = PAXOS_OLD_LEVEL;
+    } else if (is_excess_quota(s, request)) {
+        const bool is_disk = (s->cell_shortages & PAXOS_DISK_LOW) != 0;
+        reply_to(s, request, is_disk ? SERVICE_LOW_SPACE : SERVICE_LOW_MEMORY);
     } else {
         write_request(s, request, path);
     }

@@ -58,6 +58,7 @@ struct pending {
     uint16_t reads_kib;    /* Content that it returns, about. */
     uint16_t cost;         /* See backlog.h; 0: no client has sent the command. */
     bool is_bulk;
+    uint8_t shortages; /* Those that refuse it if they begin while it waits. */
     uint8_t op;
 };
 

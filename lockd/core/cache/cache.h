@@ -194,6 +194,7 @@ struct caches {
     struct intent **ready_end;
     uint32_t held; /* Number of all held commands. */
     uint64_t held_bytes;
+    uint64_t held_kib; /* The parents that they create, and their results. */
 
     /* Commands of the keeper. */
     struct intent *keeper_admitted; /* Not proposed yet. */
@@ -270,6 +271,7 @@ bool caches_have_unmarked_commands(const struct service *s);
  * cache_release() will admit it. */
 void intent_try_admit(struct service *s, struct intent *intent);
 void intents_try_admit_all(struct service *s);
+bool intents_may_release(const struct service *s); /* Can cache_release() admit one now? */
 
 /* Frees the intents of the keeper's commands that were applied up to `slot`. */
 void intents_applied(struct service *s, uint64_t slot);

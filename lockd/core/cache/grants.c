@@ -312,7 +312,7 @@ uint64_t caches_wake_ms(const struct service *s)
 
 bool caches_ready(const struct service *s)
 {
-    return s->caches->ready != NULL || s->caches->sweeps != NULL || s->caches->acknowledging;
+    return intents_may_release(s) || s->caches->sweeps != NULL || s->caches->acknowledging;
 }
 
 void caches_init(struct service *s)

@@ -23,6 +23,7 @@
 #include "lease/group/acl_copy.h"
 #include "lockd/core/base/core.h"
 #include "lockd/core/cache/caches.h"
+#include "lockd/core/commands/backlog.h"
 #include "lockd/core/commands/commands.h"
 #include "lockd/core/commands/due.h"
 
@@ -107,6 +108,12 @@ void intents_try_admit_all(struct service *s)
 
 /* --------------------------------------------------------------------- holding */
 
+/* Deletions have a `reads_kib` too, but they need no space. */
+static uint64_t growth_kib(const struct pending *pending)
+{
+    return pending->shortages != 0 ? pending->reads_kib : 0;
+}
+
 static void hold(struct service *s, struct intent *intent, const struct pending *asker,
                  const struct lease_command *command)
 {
@@ -123,6 +130,7 @@ static void hold(struct service *s, struct intent *intent, const struct pending 
     queue->held_end = &intent->next;
     s->caches->held++;
     s->caches->held_bytes += asker->size;
+    s->caches->held_kib += growth_kib(asker);
     if (asker->op != 0) {
         reply_is_held(s, asker->client, asker->tag);
     }
@@ -143,6 +151,7 @@ static void remove_held(struct service *s, struct intent *intent)
     intent->bytes = NULL;
     s->caches->held--;
     s->caches->held_bytes -= intent->pending.size;
+    s->caches->held_kib -= growth_kib(&intent->pending);
 }
 
 /* Moves the command to the commands' queue, which always has room for all held ones. */
@@ -150,6 +159,7 @@ static void admit_held(struct service *s, struct intent *intent)
 {
     intent->pending.intent = intent;
     intent->pending.since_ms = s->now_ms;
+    intent->pending.is_bulk = intent->pending.is_bulk || intent->pending.shortages != 0;
     commands_push_encoded(s, &intent->pending, intent->bytes);
     intent->queue->in_flight++;
     remove_held(s, intent);
@@ -158,16 +168,32 @@ static void admit_held(struct service *s, struct intent *intent)
     }
 }
 
+static void drop_held(struct service *s, struct intent *intent)
+{
+    struct command_queue *queue = intent->queue;
+    remove_held(s, intent);
+    intent_free(s, intent);
+    if (queue->held != NULL) {
+        intent_try_admit(s, queue->held);
+    }
+    due_retry_postponed(s);
+    command_queue_free_if_empty(s, queue);
+}
+
 /* Marks what the command may change now. */
 static void mark_again(struct service *s, struct intent *intent)
 {
-    struct reader r = reader_over(bytes_of(intent->bytes, intent->pending.size));
     struct lease_command command;
-    const bool decoded = lease_command_decode(&r, &command);
-    assert(decoded); /* We encoded it. */
-    (void)decoded;
+    commands_decode(&intent->pending, intent->bytes, &command);
     intent_unmark(s, intent);
     intent_mark(s, intent, &command);
+}
+
+/* Commands that may need much space leave a few at a time, so that a shortage can stop the rest. */
+bool intents_may_release(const struct service *s)
+{
+    const struct intent *next = s->caches->ready;
+    return next != NULL && (next->pending.shortages == 0 || backlog_is_within_budget(s));
 }
 
 enum { RELEASE_WORK = 4 }; /* To release a command costs as much as this many of its marks. */
@@ -180,15 +206,19 @@ void cache_release(struct service *s)
     }
     caches_end_leases(s);
     caches_sweep(s);
-    for (uint32_t work = 0; all->ready != NULL && work < CACHE_SWEEP_MAX;) {
+    for (uint32_t work = 0; intents_may_release(s) && work < CACHE_SWEEP_MAX;) {
         struct intent *intent = all->ready;
         all->ready = intent->ready_next;
         all->ready_end = all->ready == NULL ? &all->ready : all->ready_end;
         intent->ready = false;
+        work += RELEASE_WORK;
+        if (commands_refuse_for_space(s, &intent->pending, intent->bytes)) {
+            drop_held(s, intent);
+            continue;
+        }
         if (may_be_admitted(s, intent)) {
             mark_again(s, intent);
         }
-        work += RELEASE_WORK;
         for (const struct mark *mark = intent->marks; mark != NULL; mark = mark->next) {
             work++;
         }
@@ -201,10 +231,12 @@ void cache_release(struct service *s)
 /* ------------------------------------------------------------------- admission */
 
 /* Held commands may take at most half of the queue.  Otherwise a client that writes what it
- * has cached itself, and doesn't acknowledge, could block all others. */
+ * has cached itself, and doesn't acknowledge, could block all others.  Their parents and results
+ * have the same limit, because each parent has a mark. */
 static bool may_hold(const struct service *s, const struct pending *asker)
 {
     return s->caches->held < s->config.queue_commands_max / 2 &&
+           (growth_kib(asker) == 0 || s->caches->held_kib <= s->config.queue_bytes_max / 2048) &&
            s->caches->held_bytes + asker->size <= s->config.queue_bytes_max / 2;
 }
 

@@ -171,7 +171,7 @@ static uint16_t cost_of(const struct pending *pending, const struct lease_comman
 }
 
 /* The budget grows with the light commands, so that a crowd of them can't starve bulk. */
-static bool is_within_budget(const struct service *s)
+bool backlog_is_within_budget(const struct service *s)
 {
     const struct backlog *b = s->backlog;
     const struct pending_queue *q = commands_pending(s);
@@ -190,7 +190,7 @@ bool backlog_delays(struct service *s, struct pending *pending,
     pending->cost = cost_of(pending, command);
     pending->is_bulk = queued >= BACKLOG_LIGHT_COUNT || pending->cost > BACKLOG_LIGHT_COST ||
                        has_predecessor(s, pending->client, command->session);
-    return pending->is_bulk && (s->backlog->heap.count > 0 || !is_within_budget(s));
+    return pending->is_bulk && (s->backlog->heap.count > 0 || !backlog_is_within_budget(s));
 }
 
 static bool leaves_before(const struct heap_link *first, const struct heap_link *second)
@@ -314,7 +314,8 @@ static void release(struct service *s, struct delayed *d)
     b->virtual_time = max_of(b->virtual_time, d->finish);
     b->credit_halves += b->credit_halves < 4 * CREDIT ? d->pending.cost : 0;
     d->pending.since_ms = s->now_ms;
-    if (commands_admit_encoded(s, &d->pending, d->bytes) == QUEUE_REFUSED) {
+    if (!commands_refuse_for_space(s, &d->pending, d->bytes) &&
+        commands_admit_encoded(s, &d->pending, d->bytes) == QUEUE_REFUSED) {
         refuse(s, &d->pending, SERVICE_OVERLOADED);
     }
     usage_of(s, d->pending.client)->finish = d->finish;
@@ -345,7 +346,7 @@ static void refuse_client(struct service *s, struct flow *client)
 
 static bool may_release(const struct service *s)
 {
-    return s->backlog->heap.count > 0 && is_within_budget(s) &&
+    return s->backlog->heap.count > 0 && backlog_is_within_budget(s) &&
            cache_has_room(s, next_delayed(s->backlog)->pending.size);
 }
 

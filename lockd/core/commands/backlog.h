@@ -43,6 +43,9 @@ enum {
 bool backlog_delays(struct service *s, struct pending *pending,
                     const struct lease_command *command);
 
+/* May another bulk command join the queue? */
+bool backlog_is_within_budget(const struct service *s);
+
 /* Copies the command.  False: the backlog is full. */
 bool backlog_add(struct service *s, const struct pending *pending,
                  const struct lease_command *command);

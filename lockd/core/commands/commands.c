@@ -19,6 +19,7 @@
  */
 #include "lockd/core/commands/commands.h"
 
+#include "lockd/core/access/shortage.h"
 #include "lockd/core/base/core.h"
 #include "lockd/core/base/hooks.h"
 #include "lockd/core/cache/caches.h"
@@ -32,6 +33,7 @@
 enum {
     REFUSED_CLIENTS_MAX = 4096, /* Size of the table of refused clients. */
     BUSY_COMMANDS = 16,         /* See may_delay(). */
+    LOW = PAXOS_DISK_LOW | PAXOS_MEMORY_LOW,
 };
 
 /* A client whose commands are refused because the queue is too long.  Two clients may share a
@@ -207,6 +209,9 @@ enum queued commands_queue(struct service *s, const struct wire_request *request
         .reads_kib = reads_kib(s, command),
         .op = (uint8_t)request->method,
     };
+    if (pending.reads_kib > 0 && (command->parents || request->method == OP_NODE_TXN)) {
+        pending.shortages = LOW & ~shortages_of(s, command->principal);
+    }
     if (backlog_delays(s, &pending, command)) {
         if (backlog_add(s, &pending, command)) {
             return QUEUE_HELD;
@@ -383,14 +388,36 @@ void commands_push_encoded(struct service *s, const struct pending *pending,
     memcpy(at, bytes, pending->size);
 }
 
+void commands_decode(const struct pending *pending, const uint8_t *bytes,
+                     struct lease_command *ret_command)
+{
+    struct reader r = reader_over(bytes_of(bytes, pending->size));
+    const bool decoded = lease_command_decode(&r, ret_command);
+    assert(decoded); /* We encoded it. */
+    (void)decoded;
+}
+
+bool commands_refuse_for_space(struct service *s, const struct pending *pending,
+                               const uint8_t *bytes)
+{
+    if ((s->cell_shortages & pending->shortages) == 0) {
+        return false;
+    }
+    struct lease_command command;
+    commands_decode(pending, bytes, &command);
+    const unsigned found = shortages_of(s, command.principal) & pending->shortages;
+    if (found != 0 && pending->op != 0) {
+        reply_add(s, pending->client, pending->tag, pending->op,
+                  (found & PAXOS_DISK_LOW) != 0 ? SERVICE_LOW_SPACE : SERVICE_LOW_MEMORY);
+    }
+    return found != 0;
+}
+
 enum queued commands_admit_encoded(struct service *s, struct pending *pending,
                                    const uint8_t *bytes)
 {
-    struct reader r = reader_over(bytes_of(bytes, pending->size));
     struct lease_command command;
-    const bool decoded = lease_command_decode(&r, &command);
-    assert(decoded); /* We encoded it. */
-    (void)decoded;
+    commands_decode(pending, bytes, &command);
     const enum queued queued = cache_admit_request(s, pending, &command);
     if (queued == QUEUE_JOINED) {
         commands_push_encoded(s, pending, bytes);

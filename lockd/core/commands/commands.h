@@ -57,6 +57,16 @@ void commands_lost(struct service *s);
  * too long ago. */
 void commands_give_up(struct service *s);
 
+/* The command borrows `bytes`. */
+void commands_decode(const struct pending *pending, const uint8_t *bytes,
+                     struct lease_command *ret_command);
+
+/* Call when a command has waited outside the queue.  The limits for waiting commands count only
+ * their own bytes, but parents and results may need far more.  So such a command is refused if a
+ * shortage has begun meanwhile.  Returns true if it is, and has replied. */
+bool commands_refuse_for_space(struct service *s, const struct pending *pending,
+                               const uint8_t *bytes);
+
 /* Appends a command that is encoded already. */
 void commands_push_encoded(struct service *s, const struct pending *pending,
                            const uint8_t *bytes);

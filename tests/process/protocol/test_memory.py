@@ -205,6 +205,65 @@ def fill(connection, size):
     raise AssertionError("there is no limit")
 
 
+def count_refusals(connection, count):
+    answers = [connection.answer() for _ in range(count)]
+    return sum("memory" in json.dumps(answer.get("error", "")) for answer in answers)
+
+
+def deep(top):
+    return {"name": f"/ls/local/{top}" + "/directory" * 63, "content": "", "parents": True}
+
+
+@case("transactions that wait in the backlog are refused once their parents fill the memory")
+def _():
+    with Cell(count=1) as cell, contextlib.ExitStack() as stack:
+        master = start_with_little_memory(cell, 160)
+        connections = [stack.enter_context(master.connect()) for _ in range(200)]
+        master.pause()
+        for number, each in enumerate(connections):
+            puts = [{"op": "put", **deep(f"{number}-{n}")} for n in range(64)]
+            each.request("node.txn", then=puts)
+        master.resume()
+        assert sum(count_refusals(each, 1) for each in connections) > 0
+        limit_mib = json.loads(master.config_path.read_text())["memory_limit_mib"]
+        assert master.peak_rss_kib() // 1024 < limit_mib, (master.peak_rss_kib(), limit_mib)
+
+
+@case("writes with many parents can't pile up behind a cache, or outlast the free memory there")
+def _():
+    with Cell(count=1, cache_lease_ms=60000) as cell:
+        master = start_with_little_memory(cell, 64)
+        with master.connect() as reader, master.connect() as writer, master.connect() as filler:
+            session = reader.call("session.open", lease_ms=60000, cache=True)["session"]
+            reader.call("cache.begin", session=session)
+            writer.call("node.put", name="/ls/local/f", content="1")
+            reader.call("node.get", name="/ls/local/f", session=session, cache=True)
+            writer.request("node.put", name="/ls/local/f", content="2")
+            for number in range(300):
+                writer.request("node.put", **deep(number))
+            assert "overloaded" in json.dumps(writer.answer())
+            fill(filler, 100_000)
+            reader.call("session.close", session=session, request=1)
+            answers = [json.dumps(writer.answer()) for _ in range(300)]
+            assert sum('"result"' in each for each in answers) == 1
+            assert any("memory" in each for each in answers)
+
+
+@case("a shortage of memory ends a flood of quotas, but lets the operator change one")
+def _():
+    with Cell(count=1) as cell:
+        master = start_with_little_memory(cell)
+        with master.connect(principal="root") as root:
+            send_all(root, "cell.configure",
+                     [{"principal": f"p{n}", "nodes": 5} for n in range(4095)])
+            with master.connect() as user:
+                fill(user, 100_000)
+            for principal in "last", "p0":
+                root.call("cell.configure", principal=principal, nodes=7)
+            root.request("cell.configure", principal="excess", nodes=7)
+            assert count_refusals(root, 1) == 1
+
+
 @case("deleting files that lie between others ends a shortage of memory", seconds=180)
 def _():
     with Cell(count=1, memory_limit_mib=160) as cell, cell.start().connect() as connection:
