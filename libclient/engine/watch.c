@@ -29,8 +29,7 @@
  *
  * The client recognizes the events to skip by their hashes.  A count isn't enough, because rights
  * may have changed.  Holding events back until the next revision would delay the newest event by up
- * to 5 s.  The master can't mark a revision's last event either, because that event differs between
- * watches, and it prints each event once for all of them.
+ * to 5 s.  The flag `more` doesn't help either, because replicas before 0.5.0 never set it.
  */
 #include "libclient/engine/internal.h"
 

@@ -71,6 +71,18 @@ def test_revision_covers_only_whole_transactions(endpoints: str, taken: int) -> 
         assert watch.revision == asyncio.run(resume_point(revision - 1)) == expected
 
 
+def test_revision_passes_a_transaction_that_ends_elsewhere(endpoints: str) -> None:
+    with lockd.connect(endpoints) as cell:
+        cell.mkdir("watch/part")
+        with cell.watch("watch/part/a") as live, cell.watch("watch/part", recursive=True) as both:
+            cell.txn(lockd.Put("watch/part/a", ""), lockd.Put("watch/part/b", ""))
+            revision = live.next(timeout=10).revision
+            both.next(timeout=10)
+            assert (live.revision, both.revision) == (revision, revision - 1)
+        with cell.watch("watch/part/a", since=revision - 1) as resumed:
+            assert resumed.next(timeout=10).revision == resumed.revision == revision
+
+
 def test_iteration_ends_with_the_cell(endpoints: str) -> None:
     ended: List[str] = []
     cell = lockd.connect(endpoints)

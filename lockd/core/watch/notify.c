@@ -105,6 +105,25 @@ static uint32_t coalesce_changes(struct service *s, const struct change_range *r
     return coalesced;
 }
 
+/* The watch's newest event of this turn; NULL: there is none. */
+static struct service_event *last_event(const struct service *s, const struct watch *w)
+{
+    if (w->last >= s->watches->events_count) {
+        return NULL;
+    }
+    struct service_event *last = &s->watches->events[w->last];
+    const bool own = last->client == w->interest->watcher->client && last->watch == w->id;
+    return own && last->kind == SERVICE_EVENT_CHANGE ? last : NULL;
+}
+
+/* Whether the remaining changes of the event's revision concern only other watches. */
+static bool ends_revision(const struct service *s, const struct service_event *event)
+{
+    const struct watch *w = watch_find(s, event->client, event->watch);
+    return w != NULL && last_event(s, w) == event &&
+           position_complete(watcher_position(s, w->interest->watcher)) >= event->revision;
+}
+
 /* The table of changes no longer grows, so the events can point into it. */
 static void point_events(struct service *s)
 {
@@ -118,6 +137,7 @@ static void point_events(struct service *s)
     for (uint32_t i = 0; i < all->events_count; i++) {
         if (all->events[i].kind == SERVICE_EVENT_CHANGE) {
             all->events[i].change = &all->changes[all->ranges[i].newest - 1].event;
+            all->events[i].more = all->events[i].more && !ends_revision(s, &all->events[i]);
         }
     }
 }
@@ -176,17 +196,6 @@ static bool can_coalesce(const struct lease_event *older, const struct lease_eve
     return older->instance == newer->instance &&
            ((older->change == LEASE_WRITTEN && newer->change == LEASE_WRITTEN) ||
             (is_lock_change(older->change) && is_lock_change(newer->change)));
-}
-
-/* The watch's newest event of this turn; NULL: there is none. */
-static struct service_event *last_event(const struct service *s, const struct watch *w)
-{
-    if (w->last >= s->watches->events_count) {
-        return NULL;
-    }
-    struct service_event *last = &s->watches->events[w->last];
-    const bool own = last->client == w->interest->watcher->client && last->watch == w->id;
-    return own && last->kind == SERVICE_EVENT_CHANGE ? last : NULL;
 }
 
 /* The event with which this one can be coalesced; NULL: none.
