@@ -209,6 +209,12 @@ check_old_cell_is_down() {
             "lockctl setup has dropped its hosts, deliver no folder to them, and follow the" \
             "steps that it printed to undo the change"
     [ -z "$force" ] || return 0
+    # It may be in an election, and otherwise has newer data than the backup.
+    running=$(echo "$answers" | grep -m 1 '"cell_id":"0*[1-9a-f]' | cut -d '"' -f 2)
+    [ -z "$running" ] ||
+        die "a replica of the cell $cell is still running at $running. If its cell gets a master" \
+            "again, a restored one would grant the same locks. Recover the cell from that" \
+            "replica, which loses less, or stop all old replicas and repeat this command"
     check_no_host_refuses "$answers"
     unverified=$(echo "$answers" | refusals | cut -d '"' -f 2)
     [ -z "$unverified" ] || check_unverified_hosts "$unverified"

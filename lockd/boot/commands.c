@@ -184,9 +184,9 @@ static bool fail_for_rival(struct rival rival)
 {
     char error[BOOT_ERROR_MAX];
     snprintf(error, sizeof error,
-             "the cell still has a master, at %s, and a second cell would grant the same locks; "
-             "nothing was changed.  Add this host to that cell as a new replica.  If that is a "
-             "different cell with the same name, remove its address from \"peers\"",
+             "the cell still has a master, according to %s, and a second cell would grant the same "
+             "locks; nothing was changed.  Add this host to that cell as a new replica.  If that "
+             "is a different cell with the same name, remove its address from \"peers\"",
              rival.address);
     return fail(error);
 }

@@ -52,6 +52,7 @@ struct recovery {
     /* Unix time of the newest replayed entry; without one, of the last write to the store.  For
      * a backup, the time when it was made. */
     uint64_t wall_ms;
+    uint32_t level; /* A backup's format level; 0: unknown. */
     bool failed;
     struct boot_options options;
     FILE *losses;
@@ -527,6 +528,7 @@ static bool load_backup(struct recovery *recovery, const char *file,
         lease_group_detach(recovery->state, ret_cell->group_backup, backup.made_ms);
     }
     recovery->wall_ms = backup.made_ms;
+    recovery->level = backup.level;
     ret_cell->slot_known = backup.slot;
     return apply_group(recovery, strtoull(backup.cell_id, NULL, 16), ret_error);
 }
@@ -545,6 +547,8 @@ bool boot_restore(const struct config *config, const char *file, uint64_t wall_m
     if (good) {
         struct paxos_members members =
             boot_configured_members(config, /* identity= */ 0, /* join= */ false);
+        /* A lower level would apply older rules to the first commands. */
+        members.level = (uint32_t)min_of(max_of(recovery.level, members.level), paxos_level);
         const uint64_t round = start_new_cell(&recovery, /* round= */ 0, wall_ms, ret_cell);
         good = make_store(&recovery, &members, round, /* old= */ NULL, ret_cell, ret_error);
     }

@@ -47,8 +47,8 @@ enum {
  * or without TLS.  Such a connection has no hello; see lockd/clients/conn/forward.h. */
 enum { HELLO_LINK_PLAIN = 'F', HELLO_LINK_TLS = 'T' };
 
-/* The only byte of a connection that asks whether this replica serves; see lockd/boot/rival.h.  The
- * answer is a line with one of these words, the cell's name and the replica's id, or with "no". */
+/* The only byte of a connection that asks whether the cell has a master; see lockd/boot/rival.h.
+ * The answer is a line with one of these words, the cell's name and the replica's id, or "no". */
 enum { HELLO_QUESTION = 'Q' };
 #define HELLO_MASTER "master"
 #define HELLO_ONLY_MEMBER "only-member"

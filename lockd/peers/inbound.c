@@ -479,9 +479,10 @@ static void on_peek(struct ev_loop *loop, ev_timer *timer, int events)
 static void on_readable(struct ev_loop *loop, ev_io *io, int events)
 {
     (void)loop;
-    (void)events;
     struct inbound *in = io->data;
-    if (in->tls != NULL) {
+    if ((events & EV_ERROR) != 0) { /* libev has stopped the watcher, so nothing more is read. */
+        end_inbound(in, TRACE_WARN, "the kernel can't watch its socket");
+    } else if (in->tls != NULL) {
         const bool in_handshake = tls_stream_state(in->tls) == TLS_HANDSHAKING;
         const size_t room = in_handshake ? (size_t)HANDSHAKE_STEP_BYTES_MAX : INBOUND_READ_SIZE;
         const size_t got = receive(in, in->all->sealed, room, /* flags= */ 0);

@@ -58,8 +58,8 @@ struct peers_handler {
     /* See service_peer_refuses().  Called for each attempt to connect. */
     void (*refuses)(void *context, paxos_id peer);
 
-    /* Returns HELLO_MASTER or HELLO_ONLY_MEMBER while this replica serves a cell that is in no
-     * group, else NULL.  A group's map admits only one cell of each name. */
+    /* Returns HELLO_MASTER or HELLO_ONLY_MEMBER while this replica's cell has a master and is in
+     * no group, else NULL.  A group's map admits only one cell of each name. */
     const char *(*role)(void *context);
 
     /* This replica's certificates; borrowed.  Returns NULL if it doesn't use TLS. */

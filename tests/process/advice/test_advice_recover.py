@@ -74,8 +74,11 @@ def _() -> None:
         master, (one, other) = cell.master(), cell.followers()
         backup = cell.folder / "backup"
         one.terminate()
-        said = told(fails(1, one.lockd("recover", "--force")), "the cell still has a master, at")
-        assert master.peer in said, said
+        said = told(fails(1, one.lockd("recover", "--force")), "the cell still has a master, acc")
+        assert master.peer in said or other.peer in said, said
+        one.write_config(peers={str(each.number): each.peer for each in (one, other)})
+        assert other.peer in fails(1, one.lockd("recover", "--force"))
+        one.write_config()
         one.start()
         cell.wait_caught_up(one)
 
@@ -103,7 +106,7 @@ def _() -> None:
         first.start()
         cell.master()
         second.start(wait=False)
-        told(lambda: first.log() + second.log(), "run only one of the copies; delete the stores")
+        wait_for("an end", lambda: "run only one of the copies" in first.log() + second.log())
         ended, kept = (first, second) if "replica.ended" in first.log() else (second, first)
         assert ended.wait_exit() == 1 and kept.peer in ended.log(), ended.log()
         kept.kill()  # It may have seen the other copy too.

@@ -615,6 +615,22 @@ def _():
         assert ok(site.admin("lockctl get motd")) == "hello"
 
 
+@case("a restore is refused while an old replica runs without a master")
+def _():
+    with running(3) as site:
+        first, second, third = site.machines
+        ok(site.admin("lockctl backup a.backup"))
+        first.wipe()
+        second.stop()
+        third.stop()  # It may be the master, whose lease is long here.
+        third.start()
+        wait_for("its answer", lambda: b"replica 3 answers" in health(site))
+        drop_all_as_in_the_manual(site)
+        fails(OTHER, first.try_install(options="--restore a.backup"), "still running", third.host)
+        third.stop()
+        first.install("--restore a.backup")
+
+
 @case("a restore is refused while an old replica runs that doesn't trust the new CA")
 def _():
     with running(1) as site:

@@ -166,6 +166,16 @@ def _():
         assert first_piece(master)["wrapped"]
 
 
+@case("a restored cell starts at the backup's level, so an older build refuses its store")
+def _():
+    with Cell(1) as cell, Cell(1) as restored:
+        master = cell.start()
+        wait_for("level 14", lambda: master.status()["level"] >= 14)
+        ok(master.lockctl("backup", cell.folder / "backup"))
+        ok(restore(restored, cell.folder / "backup"))
+        fails(1, restored.replicas[0].lockd(binary=AT_LEVEL_8), "this build supports formats")
+
+
 @case("lockctl keeps a backup of a higher level, and reports that it couldn't load it")
 def _():
     with Cell(1) as cell, Cell(1) as restored:
