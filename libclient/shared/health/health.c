@@ -262,12 +262,23 @@ uint64_t health_count_voters(const struct wire_status *master)
 static void add_cell(struct health *h, const struct wire_status *master,
                      const struct health_answer *answers, size_t count)
 {
+    const struct wire_member *last = NULL; /* The voter that has the least of the log. */
+    bool is_explained = master->survives >= health_allowed_failures(master);
     for (uint32_t i = 0; i < master->members_count; i++) {
         const struct wire_member *m = &master->members[i];
         if (health_is_silent(master, m)) {
             add_contact(h, m, has_answered(master, m, answers, count));
         }
+        if (m->learner || health_is_silent(master, m)) {
+            is_explained = is_explained || !m->read_replica;
+        } else if (m->id != master->replica &&
+                   (last == NULL || m->durable_slot < last->durable_slot)) {
+            last = m;
+        }
         health_add_progress(h, m);
+    }
+    if (!is_explained && last != NULL) {
+        health_add(h, last->id, "needs a snapshot before it can stand in for another voter");
     }
     if (master->low_space) {
         health_add(h, 0,
