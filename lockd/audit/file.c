@@ -164,7 +164,7 @@ size_t audit_file_write(struct audit_file *f, const char *lines, size_t size,
                         char ret_reason[AUDIT_REASON_MAX])
 {
     struct statvfs disk;
-    if (f->free_min > 0 && fstatvfs(f->fd, &disk) == 0 &&
+    if (f->free_min > 0 && fstatvfs(f->fd, &disk) == 0 && disk.f_blocks > 0 &&
         (uint64_t)disk.f_bavail * disk.f_frsize < f->free_min) {
         refuse(ret_reason, "the store needs the space that is left on this disk");
         return 0;

@@ -552,7 +552,8 @@ static bool demands_tls(const struct config *config)
 static const char *serving_role(void *context)
 {
     const struct loop *l = context;
-    if (!l->master.view.serving || lease_in_group(service_state(l->service))) {
+    const bool has_master = l->master.view.serving || l->master.view.master != 0;
+    if (!has_master || lease_in_group(service_state(l->service))) {
         return NULL;
     }
     return l->master.members.count == 1 ? HELLO_ONLY_MEMBER : HELLO_MASTER;

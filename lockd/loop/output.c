@@ -43,7 +43,7 @@ static void reply(struct loop *l, uint64_t now_ms, const struct service_reply *a
 /* Can both receivers get the same printed event? */
 static bool same_event(const struct service_event *a, const struct service_event *b)
 {
-    return a->change == b->change && a->count == b->count &&
+    return a->change == b->change && a->count == b->count && a->more == b->more &&
            a->first_revision == b->first_revision && a->content == b->content &&
            a->old == b->old && a->cursor_cell == b->cursor_cell;
 }

@@ -106,8 +106,11 @@ static bool is_connection_error(int error)
 static void on_acceptable(struct ev_loop *loop, ev_io *io, int events)
 {
     (void)loop;
-    (void)events;
     struct listener *l = io->data;
+    if ((events & EV_ERROR) != 0) { /* The kernel has refused the watcher, and libev stopped it. */
+        pause_accepting(l, LISTENER_PAUSE_MS);
+        return;
+    }
     for (int i = 0; i < LISTENER_BATCH; i++) {
         if (l->busy != NULL && l->busy(l->context)) {
             pause_accepting(l, LISTENER_BUSY_MS);

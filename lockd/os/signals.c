@@ -44,6 +44,7 @@ void signals_without_loop(void)
     sigaddset(&hangup, SIGHUP);
     pthread_sigmask(SIG_BLOCK, &hangup, NULL);
     signal(SIGPIPE, SIG_IGN); /* Writing to a closed socket must be an error of write(). */
+    signal(SIGXFSZ, SIG_IGN); /* So must writing to a log that has reached its limit. */
     signal(SIGTERM, exit_at_once);
     signal(SIGINT, exit_at_once);
     pthread_sigmask(SIG_UNBLOCK, &stop, NULL);

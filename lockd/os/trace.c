@@ -11,6 +11,8 @@
 #include "paxos/base/hex.h"
 
 #include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -211,6 +213,19 @@ static bool goes_to_journal(void)
     return known > 0;
 }
 
+/* A terminal that poll() calls writable may lack room for a line.  Its O_NONBLOCK is shared with
+ * the shell, so the log opens the terminal again. */
+static int log_descriptor(void)
+{
+    static int fd = -1;
+    char name[128];
+    if (fd < 0 && ttyname_r(STDERR_FILENO, name, sizeof name) == 0) {
+        fd = open(name, O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    }
+    fd = fd < 0 ? STDERR_FILENO : fd;
+    return fd;
+}
+
 /* False: the log's reader has stopped reading.  To wait for it would stall the replica. */
 static bool write_line(uint64_t wall_ms, enum trace_level level, const char *event,
                        const struct trace_field *fields)
@@ -223,13 +238,17 @@ static bool write_line(uint64_t wall_ms, enum trace_level level, const char *eve
         size = 3;
     }
     size += trace_format(line + size, wall_ms, level, event, fields);
-    struct pollfd log = {.fd = STDERR_FILENO, .events = POLLOUT};
-    if (poll(&log, 1, dropped > 0 ? 0 : READER_MS) == 0) {
-        return false;
+    struct pollfd log = {.fd = log_descriptor(), .events = POLLOUT};
+    for (size_t done = 0; done < size;) {
+        if (poll(&log, 1, dropped > 0 ? 0 : READER_MS) == 0) {
+            return false;
+        }
+        const ssize_t written = write(log.fd, line + done, size - done);
+        if (written <= 0) {
+            return errno != EAGAIN; /* If the log can't be written at all, go on serving. */
+        }
+        done += (size_t)written;
     }
-    /* If the log can't be written, go on serving. */
-    const ssize_t written = write(STDERR_FILENO, line, size);
-    (void)written;
     return true;
 }
 

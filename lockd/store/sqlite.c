@@ -542,7 +542,9 @@ uint64_t store_free_bytes(struct store *store)
     if (fstatvfs(store->dir, &fs) != 0) {
         return 0;
     }
-    const uint64_t disk = (uint64_t)fs.f_bavail * fs.f_frsize;
+    /* Some file systems, such as ramfs, report no size at all. */
+    const uint64_t disk =
+        fs.f_blocks == 0 ? UINT64_C(1) << 40 : (uint64_t)fs.f_bavail * fs.f_frsize;
     store->disk_free_bytes = disk;
     /* Free pages of the file are only of use while the WAL can still grow. */
     return disk < WAL_RESERVE_BYTES ? disk : disk + free_page_bytes(store);

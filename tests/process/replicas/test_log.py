@@ -71,6 +71,30 @@ def _():
                 rb"warn  log.dropped lines=[1-9]", reader.read() or b""), every=0.1)
 
 
+@case("a replica serves while its log goes to a terminal that hangs, or a file that can't grow")
+def _():
+    with Cell(count=1) as cell:
+        cell.init()
+        replica, full = cell.replicas[0], cell.folder / "full"
+        reader, terminal = os.openpty()
+        with open(full, "wb") as file:
+            file.truncate(1 << 31)
+        for command in (f'exec "$@" 2>{os.ttyname(terminal)}',
+                        f'exec prlimit --fsize={1 << 30} "$@" 2>>{full}'):
+            replica.start(under=("sh", "-c", command, "sh"))
+            cell.restrict()
+            with replica.connect() as connection:
+                session = connection.call("session.open", label="x" * 120)["session"]
+                for number in range(1, 101):
+                    connection.call("lock.acquire", name=f"{LOCK}{'k' * 240}{number}", create=True,
+                                    session=session, request=number)
+                    time.sleep(0.05 if "prlimit" not in command else 0)
+                connection.call("session.close", session=session, request=101)
+            assert replica.terminate() == 0
+        os.close(reader)
+        os.close(terminal)
+
+
 @case("no file of the store takes the place of closed standard files")
 def _():
     with Cell(count=1) as cell:

@@ -58,6 +58,12 @@ bool job_start(struct command_job *j, const struct job_start *start)
         return false;
     }
     supervisor.socket = sockets[1];
+    static bool has_warned;
+    if (!has_warned && !processes_are_visible()) {
+        has_warned = true;
+        fputs("lockctl: warning: /proc doesn't show this process, so a lost lock stops only the "
+              "command's process group\n", stderr);
+    }
     /* If the supervisor is killed, its children become children of this process. */
     prctl(PR_SET_CHILD_SUBREAPER, 1);
     supervisor_wake_on(sockets[0]);

@@ -18,12 +18,18 @@ static struct descendant list[PROCESSES_MAX];
 
 /* --------------------------------------------------------------------- /proc */
 
+bool processes_are_visible(void)
+{
+    char self[16] = "";
+    return readlink("/proc/self", self, sizeof self - 1) > 0 && strtol(self, NULL, 10) == getpid();
+}
+
 /* Reads a small file of /proc.  Returns false if the process is gone. */
 static bool read_file(pid_t pid, const char *name, char *text, size_t size)
 {
     char path[64];
     snprintf(path, sizeof path, "/proc/%d/%s", (int)pid, name);
-    const int file = open(path, O_RDONLY | O_CLOEXEC);
+    const int file = processes_are_visible() ? open(path, O_RDONLY | O_CLOEXEC) : -1;
     const ssize_t got = file >= 0 ? read(file, text, size - 1) : -1;
     if (file >= 0) {
         close(file);
@@ -120,7 +126,7 @@ static size_t add_children(pid_t parent, uint64_t since, size_t count)
 
 size_t processes_below(pid_t root, uint64_t since, const struct descendant **ret_list)
 {
-    size_t count = add_children(root, since, 0);
+    size_t count = processes_are_visible() ? add_children(root, since, 0) : 0;
     for (size_t i = 0; i < count; i++) {
         count = add_children(list[i].pid, /* since= */ 0, count);
     }
@@ -134,7 +140,7 @@ bool process_signal(const struct descendant *process, int number)
 {
     const int pidfd = (int)syscall(SYS_pidfd_open, process->pid, 0);
     if (pidfd < 0) {
-        return errno != ENOSYS || kill(process->pid, number) == 0 || errno != EPERM;
+        return errno == ESRCH || kill(process->pid, number) == 0 || errno != EPERM;
     }
     /* The pid still belongs to the listed process if its parent is the same, or is now this
      * process.  Some systems hide processes in /proc.  Those can't be checked, and get the

@@ -23,6 +23,9 @@ struct descendant {
     pid_t pid, parent;
 };
 
+/* False: /proc is missing, or has the pids of another namespace.  All lists are then empty. */
+bool processes_are_visible(void);
+
 /* Lists the descendants of `root`, parents before their children, and returns their number.
  * Leaves out children of `root` that started before `since` (see process_started()), and their
  * descendants.  The list is valid until the next call. */
