@@ -29,7 +29,8 @@
 static bool is_disk_full(const char *folder)
 {
     struct statvfs disk;
-    return statvfs(folder, &disk) == 0 && (uint64_t)disk.f_bavail * disk.f_frsize < 1u << 20;
+    return statvfs(folder, &disk) == 0 && disk.f_blocks > 0 &&
+           (uint64_t)disk.f_bavail * disk.f_frsize < 1u << 20;
 }
 
 /* A new store on a full disk is left with an incomplete one. */

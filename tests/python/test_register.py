@@ -170,10 +170,11 @@ def test_it_registers_again_after_an_expiry(temporary: TemporaryCell, connect: A
     kept, once = cell.register("web/kept", "1"), cell.register("web/once", renew=False)
     directory = cell.register("shared", directory=True)
     kept.update("2")
-    instances = kept.instance, directory.instance
+    instance = kept.instance
     temporary.expire_session(wait=noticed)
-    await_renewal(kept, instances[0])
-    await_renewal(directory, instances[1])
+    await_renewal(kept, instance)
+    # The directory keeps its instance if the new session opens it before the old one is gone.
+    wait_for("the directory", lambda: directory.registered and cell.exists("shared"), WAIT)
     await_loss(once)
     assert cell.get("web/kept").text == "2" and not cell.exists("web/once")
     temporary.kill_master()

@@ -64,6 +64,7 @@ int fstatvfs(int fd, struct statvfs *fs)
     (void)fd;
     const uint64_t free_bytes = drive_room(statvfs_drive);
     *fs = (struct statvfs){.f_frsize = 1,
+                           .f_blocks = DRIVE_BYTES,
                            .f_bavail = free_bytes < DRIVE_BYTES ? free_bytes : DRIVE_BYTES};
     return 0;
 }

@@ -89,6 +89,7 @@ declare -A THREAD_TESTS=(
     [lockd/os/last_backup.c]='backups'
     [lockd/http/stand_in.c]='group_moves'
     [lockd/audit/writer.c]='audit'
+    [lockd/loop/rival.c]='advice_recover'
     [lockd/os/handshake_thread.c]='tls'
     [lockd/clients/thread.c]='identity limits hostile_watch http twophase_links'
     [lockd/store/writer.c]='backup_levels'

@@ -24,7 +24,8 @@ int fstatvfs(int fd, struct statvfs *fs)
 {
     (void)fd;
     const uint64_t room = drive_room(drive);
-    *fs = (struct statvfs){.f_frsize = 1, .f_bavail = room < INT64_MAX ? room : INT64_MAX};
+    *fs = (struct statvfs){
+        .f_frsize = 1, .f_blocks = INT64_MAX, .f_bavail = room < INT64_MAX ? room : INT64_MAX};
     return 0;
 }
 

@@ -24,7 +24,7 @@ static uint64_t free_mib;
 int fstatvfs(int fd, struct statvfs *fs)
 {
     (void)fd;
-    *fs = (struct statvfs){.f_frsize = MIB, .f_bavail = free_mib};
+    *fs = (struct statvfs){.f_frsize = MIB, .f_blocks = UINT32_MAX, .f_bavail = free_mib};
     return 0;
 }
 
