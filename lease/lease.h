@@ -234,6 +234,9 @@ struct lease_counts {
 
 struct lease_counts lease_counts(const struct lease_state *l);
 
+/* How many different combinations of access lists and owner the nodes with a list have. */
+uint64_t lease_acl_sets(const struct lease_state *l);
+
 /* Sum modulo 2^64 of all records' hashes. Every change updates it. */
 uint64_t lease_digest(const struct lease_state *l);
 
@@ -357,7 +360,7 @@ struct lease_session {
     uint32_t waiting; /* Claims that wait for a lock. */
     uint32_t results; /* Stored outcomes: the client has not acknowledged them. */
     uint32_t opens;   /* Its openers of ephemeral nodes. */
-    uint32_t last_xid; /* Of a ZooKeeper session's last write; 0: unknown. */
+    uint64_t ack_floor; /* For a ZooKeeper session: the xid of its last write; 0: unknown. */
     bool cache;       /* The client may cache what it reads. */
     /* An operator has ended it. Its commands get LEASE_NO_SESSION, and no master may renew its
      * lease. It holds its locks until it expires. */

@@ -25,6 +25,11 @@ struct lease_counts lease_counts(const struct lease_state *l)
     return l->counts;
 }
 
+uint64_t lease_acl_sets(const struct lease_state *l)
+{
+    return l->acls_named;
+}
+
 uint64_t lease_digest(const struct lease_state *l)
 {
     return l->digest;

@@ -21,6 +21,9 @@ enum {
     SMALL_LOCAL_MAX = 2 * 1024 * 1024,   /* The same for watches, caches or connections. */
     OPERATOR_FREE_MIN = 4 * 1024 * 1024, /* With less free memory, no operator writes either. */
     MANY_HOLDINGS = 4096, /* A session with this many locks and handles could fill the disks. */
+    MANY_ACL_SETS = 4096,
+    MANY_RESULTS = 64,    /* Of a session that doesn't acknowledge them. */
+    FEW_OTHERS = 4,       /* Operations that may accompany the deletions of a transaction. */
 };
 
 #define TOO_MANY_NODES                                                                         \
@@ -216,6 +219,43 @@ static bool deletes_or_revokes(const struct service *s, struct bytes principal,
     return access_may_revoke(s, principal, operation);
 }
 
+static bool sets_acl(const struct service *s, struct bytes principal,
+                     const struct wire_request *operation)
+{
+    (void)s;
+    (void)principal;
+    return operation->method == OP_NODE_SET_ACL;
+}
+
+bool shortage_counts_acls(const struct service *s, const struct wire_request *request)
+{
+    return lease_acl_sets(s->state) >= MANY_ACL_SETS && any_operation(s, request, sets_acl) &&
+           !is_privileged(s, request);
+}
+
+static uint32_t count_others(const struct wire_request *operations, uint32_t count)
+{
+    uint32_t others = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        others += operations[i].method != OP_NODE_DELETE;
+    }
+    return others;
+}
+
+/* Would the request's result take more memory than the request is likely to free? */
+static bool piles_up_results(const struct wire_request *request,
+                             const struct lease_session *session)
+{
+    const struct wire_txn *txn = &request->txn;
+    uint32_t others = 0;
+    if (request->method == OP_NODE_TXN) {
+        others = count_others(txn->then, txn->then_count) +
+                 count_others(txn->otherwise, txn->otherwise_count);
+    }
+    return others > FEW_OTHERS || (session->results >= MANY_RESULTS && request->acks_count == 0 &&
+                                   request->ack_floor <= session->ack_floor);
+}
+
 /* Each new request of a session stores an outcome, even if it is denied.  So all of them count,
  * but for those that may free something. */
 static bool enlarges_session(const struct service *s, const struct wire_request *request)
@@ -228,7 +268,8 @@ static bool enlarges_session(const struct service *s, const struct wire_request 
     }
     return operation_is(request->method, OP_FREES)
                ? session.held == 0 && session.waiting == 0 && session.opens == 0
-               : !any_operation(s, request, deletes_or_revokes);
+               : !any_operation(s, request, deletes_or_revokes) ||
+                     piles_up_results(request, &session);
 }
 
 static bool holds_many(const struct service *s, const struct wire_request *request)

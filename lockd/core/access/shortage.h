@@ -37,6 +37,10 @@ unsigned shortages_of(const struct service *s, struct bytes principal);
  * cause of that? */
 bool shortage_is_caused_by(const struct service *s, uint64_t bytes);
 
+/* Does the request's set_acl count as growth?  It may take a right away, so it is normally exempt,
+ * but each new combination of lists takes memory. */
+bool shortage_counts_acls(const struct service *s, const struct wire_request *request);
+
 /* Refuses the command if one of the shortages `forbidding` applies to its client, or if it would
  * add to sessions that are the cause of a shortage.  Returns true if it has replied. */
 bool shortage_refuses(struct service *s, const struct wire_request *request,

@@ -182,6 +182,12 @@ static bool has_room(const struct service *s, size_t size)
                               caches_held(s) + delayed < commands_room(s);
 }
 
+void commands_stamp(const struct service *s, struct lease_command *command)
+{
+    command->versions_back = s->versions_back;
+    command->caps_history = s->cell_shortages != 0; /* Locks and deletions aren't refused. */
+}
+
 enum queued commands_queue(struct service *s, const struct wire_request *request,
                            const struct lease_command *command)
 {
@@ -229,7 +235,7 @@ enum queued commands_queue(struct service *s, const struct wire_request *request
 bool commands_queue_own(struct service *s, const struct lease_command *command, uint64_t order)
 {
     struct lease_command versioned = *command;
-    versioned.versions_back = s->versions_back;
+    commands_stamp(s, &versioned);
     command = &versioned;
     struct pending pending = {.client = order,
                               .since_ms = s->now_ms,

@@ -57,6 +57,9 @@ void commands_lost(struct service *s);
  * too long ago. */
 void commands_give_up(struct service *s);
 
+/* Sets the members of a new command that depend on the cell's condition. */
+void commands_stamp(const struct service *s, struct lease_command *command);
+
 /* The command borrows `bytes`. */
 void commands_decode(const struct pending *pending, const uint8_t *bytes,
                      struct lease_command *ret_command);

@@ -173,7 +173,7 @@ static void ask_keeper(struct service *s)
         due->cleans_up = true;
     }
     for (uint32_t i = 0; i < due->count; i++) {
-        due->commands[i].versions_back = s->versions_back;
+        commands_stamp(s, &due->commands[i]);
     }
 }
 

@@ -115,6 +115,9 @@ static unsigned forbidden_by(const struct service *s, const struct wire_request 
     if (hook_needs_space(s, request, path, grows)) {
         return PAXOS_DISK_LOW | PAXOS_MEMORY_LOW;
     }
+    if (shortage_counts_acls(s, request)) {
+        return PAXOS_MEMORY_LOW;
+    }
     return operation_is(op, OP_NEEDS_RESERVE) ? PAXOS_DISK_CRITICAL | PAXOS_MEMORY_CRITICAL : 0;
 }
 
@@ -153,8 +156,7 @@ static bool build(struct service *s, const struct wire_request *request, struct 
                   struct lease_command *ret_command)
 {
     encode_command(request, path, ret_command);
-    ret_command->versions_back = s->versions_back;
-    ret_command->caps_history = s->cell_shortages != 0; /* Locks and deletions aren't refused. */
+    commands_stamp(s, ret_command);
     enum service_outcome outcome = SERVICE_DONE;
     struct bytes refused = request->guard.path;
     if (!guard_path(s, &request->guard, &ret_command->guard)) {

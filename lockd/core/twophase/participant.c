@@ -47,7 +47,7 @@ void participant_prepare(struct service *s, const struct twophase_message *m)
     struct twophase_vote refusal = {.rc = LEASE_PAUSED,
                                     .outcome = (uint8_t)twophase_shortage(s, &reserve),
                                     .pause = LEASE_PAUSE_UNDECIDED};
-    reserve.versions_back = s->versions_back;
+    commands_stamp(s, &reserve);
     if (!lease_txn_body_valid(&reserve)) {
         refusal.outcome = SERVICE_NOT_POSSIBLE; /* The share needs a higher level. */
     }

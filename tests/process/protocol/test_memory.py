@@ -264,6 +264,51 @@ def _():
             assert count_refusals(root, 1) == 1
 
 
+@case("in a shortage, set_acl piles up neither results nor combinations of lists", seconds=120)
+def _():
+    with Cell(count=1, plain=True) as cell:
+        master = start_with_little_memory(cell)
+        with master.connect() as user:
+            send_all(user, "node.put", [{"name": f"/ls/local/acl/{n}", "content": "*",
+                                         "parents": True} for n in range(65)])
+            sessions = [user.call("session.open", lease_ms=60000)["session"] for _ in range(400)]
+            send_all(user, "node.put", [{"name": f"/ls/local/f{n}", "content": ""}
+                                        for n in range(4200)])
+            fill(user, 100_000)
+            same = [{"op": "set_acl", "name": "/ls/local/f0", "read": "0"}] * 128
+            for number in range(8000):
+                user.request("node.txn", session=sessions[number % 400], request=number // 400 + 1,
+                             then=same)
+                if count_refusals(user, 1) > 0:
+                    break
+            else:
+                raise AssertionError("the results have no limit")
+            for n in range(4200):
+                user.request("node.set_acl", name=f"/ls/local/f{n}", read=str(n % 65),
+                             write=str(n // 65))
+                if count_refusals(user, 1) > 0:
+                    break
+            assert 4000 < n < 4199, n
+
+
+@case("in a shortage, the end of a session doesn't let history grow", seconds=120)
+def _():
+    with Cell(count=1) as cell:
+        master = start_with_little_memory(cell)
+        with master.connect() as holder, master.connect() as user:
+            name = "/ls/local/" + "/".join(["n" * 250] * 4)
+            holder.call("node.put", name=name, content="", parents=True)
+            session = holder.call("session.open", lease_ms=60000)["session"]
+            fill(user, 100_000)
+            send_all(holder, "lock.acquire", [
+                {"name": name, "session": session, "request": n, "ack": [max(n - 50, 0)],
+                 "handle": n, "mode": "shared"} for n in range(1, 8001)])
+            assert master.status()["locks_held"] > 6000
+            before = master.status()["history_bytes"]
+            holder.call("session.close", session=session, request=8001)
+            assert master.status()["history_bytes"] <= before + 1024 * 1024
+
+
 @case("deleting files that lie between others ends a shortage of memory", seconds=180)
 def _():
     with Cell(count=1, memory_limit_mib=160) as cell, cell.start().connect() as connection:
