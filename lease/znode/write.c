@@ -371,17 +371,17 @@ static enum lease_rc execute_order(struct lease_state *l, struct bytes order, in
     return LEASE_OK;
 }
 
-/* Returns false if the command isn't a raise of the timeout. */
-static bool raise_timeout(struct lease_state *l, const struct lease_command *c,
-                          struct session *session)
+/* Returns false if the command isn't a resumption; see ZNODE_RESUME_SIZE. */
+static bool resume(struct lease_state *l, const struct lease_command *c, struct session *session)
 {
     struct reader r = reader_over(c->packet);
-    if (c->packet.size != ZNODE_RAISE_SIZE || read_u32(&r) != 0 ||
+    if (c->packet.size != ZNODE_RESUME_SIZE || read_u32(&r) != 0 ||
         (int32_t)read_u32(&r) != ZK_CONNECT || lease_command_version(c) < LEASE_VERSION_STEPS) {
         return false;
     }
     const uint64_t timeout_ms = min_of(read_u32(&r), LEASE_SESSION_MS_MAX);
     session->lease_ms = (uint32_t)max_of(session->lease_ms, timeout_ms);
+    session->ack_floor = timeout_ms == ZNODE_FORGET_XID ? 0 : session->ack_floor;
     record_changed(l, &session->record);
     return true;
 }
@@ -399,7 +399,7 @@ enum lease_rc machine_znode(struct lease_state *l, const struct lease_at *at,
         !bytes_equal(session_principal(session), ZNODE_PRINCIPAL)) {
         return LEASE_NO_SESSION;
     }
-    if (raise_timeout(l, c, session)) {
+    if (resume(l, c, session)) {
         return LEASE_OK;
     }
     if (lease_command_version(c) >= LEASE_VERSION_STEPS) {

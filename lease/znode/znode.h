@@ -69,11 +69,12 @@ struct znode_observer {
 /* Borrows the observer until the next call.  NULL: there is none. */
 void znode_observe(struct lease_state *l, const struct znode_observer *observer);
 
-/* All zero if the cell has no tree. */
 /* From format level 14 on, this packet raises the timeout of its session, and has no reply:
- * u32 0 | i32 ZK_CONNECT | u32 timeout in ms. */
-enum { ZNODE_RAISE_SIZE = 12 };
+ * u32 0 | i32 ZK_CONNECT | u32 timeout in ms.  With ZNODE_FORGET_XID as the timeout, it clears the
+ * xid of the session's last write instead. */
+enum { ZNODE_RESUME_SIZE = 12, ZNODE_FORGET_XID = 0 };
 
+/* All zero if the cell has no tree. */
 struct znode_counts {
     int64_t zxid; /* Of the last change. */
     uint64_t znodes;

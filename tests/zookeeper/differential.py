@@ -177,6 +177,8 @@ class Side:
             if is_change and each.request.code == MULTI:
                 is_change = all(error == zk.OK for error, _ in value)
             header = self.header(reply, is_change)
+            if each.request.code in SET_WATCHES:  # In lockd, it has no zxid.
+                header = f"error {reply.error}"
             if reply.error == zk.OK:
                 value = each.adapt(value) if self.is_older else each.adapt_newer(value)
                 value = self.comparable(sort_lists(each.request.code, value), reply.zxid)

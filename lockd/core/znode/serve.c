@@ -37,14 +37,12 @@ static bool sets_watches(const struct zk_request *q)
 
 /* A client takes a positive zxid as proof that it has all events up to that one.  On a new
  * connection, it authenticates before it sets its watches again, so those replies must have none.
- * Nor has the reply to a large batch of watches, because the client may lose the connection before
- * it has sent the next batch.  The two values for "none" are ZooKeeper's. */
+ * Nor has the reply to a batch of watches, because the client may lose the connection before it
+ * has sent the next batch.  The two values for "none" are ZooKeeper's. */
 static int64_t zxid_of_reply(const struct service *s, const struct zk_request *q,
                              enum zk_error error)
 {
-    enum { FULL_BATCH_MIN = 64 * 1024 }; /* Clients split their watches at about 128 KiB. */
-    if (q->type == ZK_AUTH || q->type == ZK_SASL ||
-        (sets_watches(q) && q->rest.size >= FULL_BATCH_MIN)) {
+    if (q->type == ZK_AUTH || q->type == ZK_SASL || sets_watches(q)) {
         return 0;
     }
     return error == ZK_UNIMPLEMENTED ? ZK_NO_ZXID : znode_counts(s->state).zxid;
@@ -250,7 +248,7 @@ static bool is_abandoned(const struct service *s, struct zk_connection *c, int32
     }
     c->has_numbered = true;
     return xid > 1 && c->last_zxid > 0 && lease_session_get(s->state, c->session->id, &session) &&
-           session.last_xid - (uint32_t)xid < XIDS_HALF;
+           (uint32_t)session.ack_floor - (uint32_t)xid < XIDS_HALF;
 }
 
 /* Call it when no earlier request of the connection waits. */

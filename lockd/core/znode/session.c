@@ -92,7 +92,7 @@ void zk_sessions_drop(struct service *s)
 
 bool zk_queue_command(struct service *s, struct zk_connection *c, struct lease_command *command)
 {
-    command->versions_back = s->versions_back;
+    commands_stamp(s, command);
     command->principal = command->type == LEASE_CMD_ZNODE ? bytes_of(NULL, 0) : ZNODE_PRINCIPAL;
     *(command->type == LEASE_CMD_SESSION_CLOSE ? &command->session : &command->target.session) =
         c->session->id;
@@ -145,15 +145,14 @@ static uint32_t negotiate_timeout(const struct zk_connect *hello)
     return (uint32_t)min_of(max_of(wanted_ms, ZOOKEEPER_TIMEOUT_MS_MIN), ZOOKEEPER_TIMEOUT_MS_MAX);
 }
 
-/* A later master waits only for the session's stored timeout, so the log must have a longer one
- * before the client does.  Returns false if the command can't be queued. */
-static bool raise_timeout(struct service *s, struct zk_connection *c)
+/* See ZNODE_RESUME_SIZE.  Returns false if the command can't be queued. */
+static bool queue_resumption(struct service *s, struct zk_connection *c, uint32_t timeout_ms)
 {
-    uint8_t packet[ZNODE_RAISE_SIZE];
+    uint8_t packet[ZNODE_RESUME_SIZE];
     struct writer w = writer_over(packet, sizeof packet);
     write_u32(&w, 0);
     write_u32(&w, (uint32_t)ZK_CONNECT);
-    write_u32(&w, c->timeout_ms);
+    write_u32(&w, timeout_ms);
     struct lease_command command = {.type = LEASE_CMD_ZNODE, .packet = bytes_of(packet, w.size)};
     return s->level >= PAXOS_LEVEL_STEPS && zk_queue_command(s, c, &command);
 }
@@ -171,7 +170,15 @@ static void resume_session(struct service *s, struct zk_connection *c,
         memcpy(c->password, hello->password.data, ZK_PASSWORD_SIZE);
         c->timeout_ms = negotiate_timeout(hello);
         join_session(s, c, hello->session);
-        if (c->timeout_ms > session.lease_ms && !raise_timeout(s, c)) {
+        /* A client without a zxid may be a new process, which has its own xids. */
+        if (c->last_zxid == 0 && (session.ack_floor != 0 || c->session->commands > 0) &&
+            s->level >= PAXOS_LEVEL_STEPS && !queue_resumption(s, c, ZNODE_FORGET_XID)) {
+            zk_close(s, c, "the cell is overloaded");
+            return;
+        }
+        /* A later master waits only for the stored timeout, so the log must have a longer one
+         * before the client does. */
+        if (c->timeout_ms > session.lease_ms && !queue_resumption(s, c, c->timeout_ms)) {
             c->timeout_ms = session.lease_ms;
         }
     }

@@ -182,7 +182,7 @@ def _():
     with serving_cell() as cell, connect(cell.master()) as writer:
         old, path = miss_a_change(cell, writer)
         with connect(cell.master(), old.session, zxid=old.zxid) as short:
-            short.ok(zk.set_watches(old.zxid, missing=[f"/{n:0200}" for n in range(600)]))
+            short.ok(zk.set_watches(old.zxid, missing=["/missing"]))
         with connect(cell.master(), old.session, zxid=short.zxid) as client:
             client.ok(zk.set_watches(client.zxid, [path]))
             assert client.take_events() == [(zk.CHANGED, path)]

@@ -100,6 +100,20 @@ def _():
             restarted.ok(zk.close_session())
 
 
+@case("a process that has taken over a session and has only read can reconnect")
+def _():
+    with Cell(count=1, zookeeper=True) as cell:
+        master = cell.start()
+        with connect(master) as first:
+            first.xid = 2000
+            first.ok(zk.create("/lock", kind=zk.EPHEMERAL))
+        with connect(master, first.session) as second:
+            second.ok(zk.exists("/lock"))
+        with connect(master, first.session, zxid=second.zxid) as again:
+            again.xid = second.xid
+            again.ok(zk.delete("/lock"))
+
+
 @case("a handshake whose client has left doesn't take the session from its new connection")
 def _():
     with Cell(zookeeper=True, **FIRM) as cell:

@@ -252,20 +252,21 @@ static void receive_event(struct zoo *z, struct zoo_client *c, int64_t zxid, str
 }
 
 /* As in ZooKeeper, a znode may come and go unnoticed while its watcher is disconnected. */
-static void check_watches(struct zoo *z, struct zoo_client *c, int32_t type, int64_t zxid)
+static void check_watches(struct zoo *z, struct zoo_client *c, int64_t zxid)
 {
     for (uint32_t i = 0; i < c->watches_count && !is_of_lost_cell(z, c); i++) {
         struct zoo_watch *watch = &c->watches[i];
         const struct zoo_change *change =
             zoo_last_change(z, watch->path, watch->kind, watch->zxid, zxid);
-        if (change != NULL && !(type == ZK_SET_WATCHES && watch->kind == OF_MISSING &&
-                                change->event == ZK_DELETED)) {
+        if (change != NULL &&
+            !(c->has_set_watches && watch->kind == OF_MISSING && change->event == ZK_DELETED)) {
             world_fail(&z->world, "zk-watch",
                        "client %u gets zxid %" PRId64 " without the event of %s at %" PRId64,
                        c->index, zxid, watch->path, change->zxid);
         }
         watch->zxid = zxid;
     }
+    c->has_set_watches = false;
 }
 
 static void add_watch(struct zoo_client *c, const struct zoo_request *q, enum zk_error error,
@@ -288,10 +289,12 @@ static void receive_reply(struct zoo *z, struct zoo_client *c, const struct zoo_
 {
     const enum zk_error error = (enum zk_error)(int32_t)read_u32(r);
     z->answered++;
-    if ((q->type == ZK_AUTH || q->type == ZK_PING || q->type == ZK_CLOSE_SESSION) && zxid == 0) {
+    c->has_set_watches = c->has_set_watches || q->type == ZK_SET_WATCHES;
+    if (zxid == 0 && (q->type == ZK_AUTH || q->type == ZK_SET_WATCHES || q->type == ZK_PING ||
+                      q->type == ZK_CLOSE_SESSION)) {
         return; /* The Go client records a nonzero zxid from every reply, even from this one. */
     }
-    check_watches(z, c, q->type, zxid);
+    check_watches(z, c, zxid);
     add_watch(c, q, error, zxid);
     if (q->type != ZK_PING || c->index % 2 == 0) { /* Some libraries ignore the zxid of a ping. */
         c->zxid = zxid;

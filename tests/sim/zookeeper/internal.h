@@ -107,6 +107,7 @@ struct zoo_client {
     uint32_t connection; /* 0: it has none. */
     bool is_connected;   /* Its handshake was answered. */
     bool is_closing;
+    bool has_set_watches; /* Since the last reply with a zxid. */
     uint64_t sent_us, received_us, dial_us, work_us;
     uint64_t cut_until_us;    /* None of its packets arrives before. */
     uint64_t relies_until_us; /* On its session, counted from when the last reply left. */
