@@ -325,6 +325,9 @@ static void turn(struct lockd_client *client)
     client->processing = true;
     engine_prefetch(client->engine);
     driver_turn(&client->driver, client->engine);
+    if (client->is_behind) {
+        engine_put_states_first(client->engine);
+    }
     do {
         all = deliver(client, until_ms);
         if (client_is_forked(client)) {
@@ -332,6 +335,7 @@ static void turn(struct lockd_client *client)
         }
         driver_apply(&client->driver, client->engine);
     } while (all && !client->freeing && engine_request(client->engine)->events);
+    client->is_behind = !all;
     if (!all) {
         driver_wake(&client->driver); /* For the remaining events. */
     }

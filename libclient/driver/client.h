@@ -36,6 +36,7 @@ struct lockd_client {
     bool threaded;
     bool processing;         /* In lockd_process(), or in a turn of the library's thread. */
     bool calling;            /* A callback is running. */
+    bool is_behind;          /* The last turn had no time for all callbacks. */
     bool freeing;            /* lockd_client_free() was called. */
     bool freed_inside;       /* It was called within a callback. */
     uint32_t blocking_calls; /* Synchronous calls under way. */

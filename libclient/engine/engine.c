@@ -386,6 +386,7 @@ static void take_answer(struct answer *a, struct engine_event *ret_event)
         .done = a->done, .context = a->context, .caller = a->caller, .answer = &a->public};
     if (a->public.lock != NULL) {
         a->public.lock->answer = NULL;
+        session_grant_taken(program_session(a->public.lock->session));
     }
 }
 
@@ -423,6 +424,18 @@ static void take_state(struct engine *e, struct lockd_session *s,
     memmove(s->unreported, s->unreported + 1, --s->unreported_count * sizeof s->unreported[0]);
     if (s->unreported_count > 0) {
         list_push_front(&e->events, &s->event.at);
+    }
+}
+
+void engine_put_states_first(struct engine *e)
+{
+    for (struct list *at = e->sessions.next; at != &e->sessions; at = at->next) {
+        struct lockd_session *s = LIST_ELEMENT(at, struct lockd_session, at);
+        if (s->unreported_count > 0 && s->was_granted && session_is_in_trouble(s)) {
+            s->has_overtaken = s->has_overtaken || e->events.next != &s->event.at;
+            list_remove(&s->event.at);
+            list_push_front(&e->events, &s->event.at);
+        }
     }
 }
 

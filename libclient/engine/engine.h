@@ -244,6 +244,10 @@ struct engine_event {
  * event refers to a freed session or lock. */
 bool engine_event(struct engine *e, struct engine_event *ret_event);
 
+/* For a program that is behind with its events: bad states of sessions that have had a lock
+ * overtake the other events, so that a holder learns in time that it must stop. */
+void engine_put_states_first(struct engine *e);
+
 /* ------------------------------------------------------------------- calls */
 
 /* Identifies the thread that makes the next calls.  It is the owner of their locks and deletes,

@@ -112,6 +112,8 @@ struct lockd_session {
     struct event_node event;
     enum lockd_state unreported[8];
     uint32_t unreported_count;
+    bool was_granted;   /* The program has taken the grant of a lock. */
+    bool has_overtaken; /* The current state was reported ahead of earlier events. */
 };
 
 enum lock_state {
@@ -336,6 +338,8 @@ bool session_begin_close(struct lockd_session *s, uint64_t now_ms, uint64_t dead
 void session_open_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc);
 void session_close_ended(struct call *c, uint64_t now_ms, enum lockd_rc rc);
 void session_set_state(struct lockd_session *s, enum lockd_state state);
+bool session_is_in_trouble(const struct lockd_session *s);
+void session_grant_taken(struct lockd_session *s);
 /* Neither expired nor closed. */
 bool session_alive(const struct lockd_session *s);
 /* Whether the program may start calls in this session. */

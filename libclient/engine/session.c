@@ -88,10 +88,25 @@ static void report_state(struct lockd_session *s)
     event_push(s->engine, &s->event);
 }
 
+bool session_is_in_trouble(const struct lockd_session *s)
+{
+    return severity_of(s->state) == LOCKD_WARNING;
+}
+
+/* The program may begin its work now, so a warning that has overtaken the grant is repeated. */
+void session_grant_taken(struct lockd_session *s)
+{
+    s->was_granted = true;
+    if (s->has_overtaken && s->unreported_count == 0 && session_is_in_trouble(s)) {
+        report_state(s);
+    }
+}
+
 void session_set_state(struct lockd_session *s, enum lockd_state state)
 {
     if (s->state != state) {
         s->state = state;
+        s->has_overtaken = false;
         LOG(s->engine, s->cell_session.parent != NULL ? LOCKD_DEBUG : severity_of(state),
             "session ", s->id_text[0] != 0 ? s->id_text : "without an id", ": ",
             lockd_state_text(state));

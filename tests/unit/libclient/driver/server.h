@@ -112,7 +112,7 @@ static inline void print_result(struct server *s, const struct wire_request *r,
     reply.status = &status;
     reply.session = 0x5f;
     reply.secret = (struct bytes){.chars = "0123456789abcdef0123456789abcdef", .size = 32};
-    reply.lease_ms = 12000;
+    reply.lease_ms = r->method == OP_SESSION_OPEN && r->lease_ms != 0 ? r->lease_ms : 12000;
     reply.cache_ms = r->cache || r->method == OP_SESSION_KEEPALIVE ? s->cache_ms : 0;
     reply.cached = r->cache && r->method != OP_SESSION_OPEN;
     reply.token = 7;

@@ -183,6 +183,59 @@ static void test_handles_and_elections(void **state)
     server_stop(&s);
 }
 
+struct backlog {
+    unsigned done, done_at_warning;
+    bool is_warned;
+};
+
+static void dawdle(void *context, const struct lockd_answer *answer)
+{
+    struct backlog *b = context;
+    (void)answer;
+    b->done++;
+    if (!__atomic_load_n(&b->is_warned, __ATOMIC_SEQ_CST)) {
+        usleep(25 * 1000);
+    }
+}
+
+static void note_warning(void *context, struct lockd_session *session, enum lockd_state state)
+{
+    struct backlog *b = context;
+    (void)session;
+    if (state != LOCKD_SAFE && !b->is_warned) {
+        b->done_at_warning = b->done;
+        __atomic_store_n(&b->is_warned, true, __ATOMIC_SEQ_CST);
+    }
+}
+
+static void test_a_bad_state_overtakes_a_backlog(void **state)
+{
+    (void)state;
+    enum { PUTS = 1000 };
+    struct server s;
+    struct backlog b = {.done = 0};
+    struct lockd_session *session = NULL;
+    struct lockd_lock *lock = NULL;
+    const struct lockd_session_options options = {
+        .size = sizeof options, .lease_ms = 2000, .changed = note_warning, .context = &b};
+    server_start(&s);
+    struct lockd_client *client = client_of(&s, "127.0.0.1");
+    assert_int_equal(lockd_client_start(client), LOCKD_OK);
+    assert_int_equal(lockd_session_open(client, &options, 5000, &session), LOCKD_OK);
+    assert_int_equal(lockd_acquire(session, "/ls/local/l", NULL, 5000, &lock), LOCKD_OK);
+    server_stop(&s);
+    for (int i = 0; i < PUTS; i++) { /* They all time out at once. */
+        assert_int_equal(
+            lockd_put_async(client, NULL, "/ls/local/f", "x", 1, LOCKD_ANY, 1, dawdle, &b),
+            LOCKD_OK);
+    }
+    while (!__atomic_load_n(&b.is_warned, __ATOMIC_SEQ_CST)) {
+        usleep(1000);
+    }
+    lockd_client_free(client);
+    assert_in_range(b.done_at_warning, 0, PUTS - 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -190,6 +243,7 @@ int main(void)
         cmocka_unit_test(test_watch_ready),
         cmocka_unit_test(test_answer_keep),
         cmocka_unit_test(test_handles_and_elections),
+        cmocka_unit_test(test_a_bad_state_overtakes_a_backlog),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
