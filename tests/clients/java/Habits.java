@@ -50,6 +50,7 @@ final class Habits {
       case "no_memory" -> noMemory();
       case "interrupts" -> interrupts();
       case "close" -> close();
+      case "slow_stop" -> slowStop();
       case "iterator" -> iterator();
       default -> throw new IllegalArgumentException(kind);
     }
@@ -294,6 +295,48 @@ final class Habits {
     client.close();
     expect(stopped.getCount() == 0, "the lock was released before its work had stopped");
     threads().forEach(thread -> faults.add(thread + " still runs"));
+  }
+
+  /** An interrupt of a thread that uses a FileChannel waits for the disk. */
+  private void slowStop() throws Exception {
+    CountDownLatch begun = new CountDownLatch(3);
+    CountDownLatch interrupted = new CountDownLatch(2);
+    for (String each : List.of("/a", "/b")) {
+      new Thread(new FutureTask<>(() -> client.withLock(name + each, lock -> {
+        begun.countDown();
+        while (!Thread.currentThread().isInterrupted()) {
+          Thread.yield();
+        }
+        return null;
+      }))) {
+        @Override
+        public void interrupt() {
+          interrupted.countDown();
+          FutureTask<Boolean> both = new FutureTask<>(() -> interrupted.await(9, TimeUnit.SECONDS));
+          both.run();
+          expect(interrupted.getCount() == 0, "one holder's interrupt has delayed another's");
+          super.interrupt();
+        }
+      }.start();
+    }
+    CountDownLatch stopped = new CountDownLatch(1);
+    FutureTask<Void> job = new FutureTask<>(() -> {
+      try {
+        begun.countDown();
+        Thread.sleep(60_000);
+      } catch (InterruptedException loss) {
+        Thread.sleep(300);
+        stopped.countDown();
+      }
+      return null;
+    });
+    new Thread(new FutureTask<>(() -> client.withLock(name + "/c", lock -> {
+      new Thread(job).start();
+      return job;
+    }))).start();
+    begun.await();
+    client.close();
+    expect(stopped.getCount() == 0, "the lock was released before its returned work had stopped");
   }
 
   private void iterator() throws Exception {

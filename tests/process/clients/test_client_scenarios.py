@@ -395,6 +395,8 @@ def _(t):
 
 habit("an event loop that yields only every 2.5 s keeps its lock", "busy_loop", {
     "C Go Java lockctl": "a thread of their own renews the lease"})
+habit("a holder that stops slowly delays no other, and close() waits for it", "slow_stop", {
+    "C Python Go Node": "no thread is interrupted", "lockctl": ONE_COMMAND})
 habit("a waiting iterator can be closed, and doesn't pin a virtual thread", "iterator", {
     "C": "a watch has callbacks, or a call that doesn't wait", "lockctl": ONE_COMMAND})
 

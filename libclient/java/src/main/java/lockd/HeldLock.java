@@ -29,6 +29,8 @@ public final class HeldLock implements AutoCloseable {
   private final String name;
   private Thread holder; // The thread to interrupt at a loss, or null.
   private long interruptBy; // Is 0 unless the interrupt is still due.
+  private final Object interrupting = new Object();
+  private volatile Thread toInterrupt; // The holder, while another thread is to interrupt it.
   private long handle;
   private long token;
   private String sequencer;
@@ -71,6 +73,9 @@ public final class HeldLock implements AutoCloseable {
     synchronized (engine) {
       if (held && !isSafe()) {
         lose(Engine.LEASE_OVER);
+      }
+      if (!held && holder == Thread.currentThread()) {
+        deliverInterrupt();
       }
       return held;
     }
@@ -153,6 +158,7 @@ public final class HeldLock implements AutoCloseable {
    */
   private void settleInterrupt() {
     if (holder == Thread.currentThread()) {
+      deliverInterrupt();
       Thread.interrupted();
     }
     if (ARMED.get().stream().anyMatch(other -> other.lossReason != null && !other.released)) {
@@ -335,7 +341,35 @@ public final class HeldLock implements AutoCloseable {
     if (!engine.lacksMemory || engine.closed || Clock.now() >= interruptBy
         || state != Thread.State.WAITING && state != Thread.State.TIMED_WAITING) {
       interruptBy = 0;
-      holder.interrupt();
+      toInterrupt = holder;
+      if (state != Thread.State.RUNNABLE || holder == Thread.currentThread()
+          || engine.lacksMemory || !handOverInterrupt()) {
+        deliverInterrupt();
+      }
+    }
+  }
+
+  /**
+   * An interrupt closes the FileChannel that its target uses, and waits for the disk to do so. That
+   * must not delay the other holders. Returns false if there is no thread for it.
+   */
+  private boolean handOverInterrupt() {
+    try {
+      engine.reporter.callbacks.start(this::deliverInterrupt);
+      return true;
+    } catch (RuntimeException | Error noThread) {
+      return false;
+    }
+  }
+
+  /** Doesn't need the monitor. When this returns, no interrupt is on its way. */
+  private void deliverInterrupt() {
+    synchronized (interrupting) {
+      Thread target = toInterrupt;
+      if (target != null) {
+        toInterrupt = null;
+        target.interrupt();
+      }
     }
   }
 

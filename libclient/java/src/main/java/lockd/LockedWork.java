@@ -29,12 +29,16 @@ final class LockedWork {
     try {
       CompletableFuture<Void> end = new CompletableFuture<>();
       lock.engine.works.put(end, Thread.currentThread());
+      List<Object> parts = new ArrayList<>();
       try {
         result = work.run(lock);
-        finish(lock, result);
+        finish(lock, result, parts);
       } finally {
-        lock.engine.works.remove(end);
-        end.complete(null);
+        // Nothing shows when the work of a cancelled future ends, so close() must wait it out.
+        if (!lock.engine.closed || parts.stream().noneMatch(LockedWork::mayStillRun)) {
+          lock.engine.works.remove(end);
+          end.complete(null);
+        }
       }
     } catch (Exception | Error failure) {
       try {
@@ -82,6 +86,11 @@ final class LockedWork {
         : part instanceof Future<?> future && future.isDone();
   }
 
+  private static boolean mayStillRun(Object part) {
+    return part instanceof Future<?> future ? future.isCancelled()
+        : part instanceof Thread thread && thread.isAlive();
+  }
+
   private static boolean isLazy(Object part) {
     return part instanceof BaseStream || part instanceof Flow.Publisher;
   }
@@ -90,9 +99,9 @@ final class LockedWork {
    * An interrupt can't stop the parts, so it ends the wait only if the lock is lost anyway. Even
    * cancel() would only hide that a future's work still runs.
    */
-  private static void finish(HeldLock lock, Object result) throws InterruptedException {
+  private static void finish(HeldLock lock, Object result, List<Object> parts)
+      throws InterruptedException {
     Set<Object> seen = Collections.newSetFromMap(new IdentityHashMap<>());
-    List<Object> parts = new ArrayList<>();
     search(result, seen, parts);
     InterruptedException interrupt = null;
     for (int done = 0; done < parts.size();) {
