@@ -718,6 +718,60 @@ def test_close_by_another_task_ends_the_block(endpoints: str) -> None:
     asyncio.run(work())
 
 
+def test_close_lets_a_task_stop_before_the_lock_is_free(endpoints: str) -> None:
+    async def work() -> None:
+        client, inside, steps = lockd.aio.connect(endpoints), asyncio.Event(), []
+
+        async def hold() -> None:
+            async with client.lock("loss/stopping-task"):
+                try:
+                    inside.set()
+                    await asyncio.sleep(3600)
+                finally:
+                    await asyncio.sleep(0.2)
+                    steps.append("stopped")
+
+        task = asyncio.ensure_future(hold())
+        await inside.wait()
+        await client.close()
+        assert steps == ["stopped"]
+        with pytest.raises(lockd.LockLost, match="closed"):
+            await task
+
+    asyncio.run(work())
+
+
+def test_close_lets_a_thread_stop_before_the_lock_is_free(endpoints: str) -> None:
+    client, inside, steps = lockd.connect(endpoints), threading.Event(), []
+
+    def hold() -> None:
+        with client.lock("loss/stopping-thread") as held:
+            inside.set()
+            held.lost.wait()
+            time.sleep(0.2)
+            steps.append("stopped")
+
+    with ThreadPoolExecutor() as pool:
+        job = pool.submit(hold)
+        inside.wait()
+        client.close()
+        assert steps == ["stopped"]
+        assert isinstance(job.exception(), lockd.LockLost)
+
+
+def test_lost_lock_outside_a_block_keeps_its_lock_delay(endpoints: str, outage: Any) -> None:
+    with lockd.connect(endpoints, lease=LONG) as client, lockd.connect(endpoints) as other:
+        delayed = client.lock("loss/delayed", lock_delay=60).acquire()
+        plain = client.lock("loss/undelayed").acquire()
+        delayed._margin = plain._margin = 0.05
+        outage.begin(plain, margin=LONG)
+        wait_for("the loss to be reported", lambda: delayed.lost.is_set() and plain.lost.is_set())
+        outage.end()
+        other.lock("loss/undelayed").acquire().release()
+        with pytest.raises(lockd.NotAcquired):
+            other.lock("loss/delayed", timeout=0.2).acquire()
+
+
 @pytest.mark.parametrize("has_session", [False, True])
 def test_close_ends_the_endless_calls_of_threads(cell: Cell, replica: Replica, has_session: bool,
                                                  monkeypatch: pytest.MonkeyPatch) -> None:

@@ -15,8 +15,8 @@ import operator
 import time
 import weakref
 from dataclasses import dataclass
-from typing import (Any, Callable, ContextManager, Generator, List, Optional, Set, Tuple, TypeVar,
-                    Union)
+from typing import (Any, Callable, ContextManager, Generator, Iterator, List, Optional, Set, Tuple,
+                    TypeVar, Union)
 
 from lockd._native import ffi, lib
 from lockd.errors import Invalid, answer_error, error_of, text_of
@@ -149,6 +149,10 @@ class Holder:
         """Follows _end(), unless the program itself has closed the session."""
         raise NotImplementedError
 
+    def _is_stopping(self) -> bool:
+        """Whether another thread or task than the caller is still in the lock's block."""
+        return False
+
 
 class Session:
     """A session, and the locks that depend on it."""
@@ -201,6 +205,13 @@ class Session:
                 break
             ended[-1]._end()
         return ended
+
+    def stop_blocks(self) -> Iterator[float]:
+        """Ends the locks before a close.  Yields the pauses that give their blocks as much time to
+        stop as after any other loss."""
+        ended, deadline = self.end_holders(), Deadline(self.margin)
+        while deadline.left and (ended := [each for each in ended if each._is_stopping()]):
+            yield 0.005
 
 
 def open_session(client: Owned, given: Options, state_note: Any, deadline: Deadline

@@ -152,6 +152,7 @@ class Grant(Holding, core.Holder):
         self.sequencer = lock.sequencer  # "NAME:MODE:TOKEN", for Cell.valid().
         self._lock: Optional[acquire.Lock] = lock  # None: given back.
         self._options = lock.options
+        self._margin = lock.session.margin
         self._outer = outer
         self._unreleased = [True]  # The thread that takes this out ends the level.
         # An item for each level that hasn't ended.  All levels share the list.
@@ -285,6 +286,19 @@ class Grant(Holding, core.Holder):
             lock.session.holders.discard(first)
         first._set_lost()  # For code that still works under it.
         return lock
+
+    def _give_up_later(self) -> None:
+        """After a loss, the program needs the margin to stop, and its requests the lock-delay to
+        arrive.  A release would skip that delay."""
+        def wait(left: float) -> None:
+            if left > 0 and self._lock is not None:
+                self._link.call_later(self._margin, lambda: wait(left - self._margin))
+            else:
+                self._give_up_idle()
+        wait(self._margin + self._options.lock_delay)
+
+    def _give_up_idle(self) -> None:
+        raise NotImplementedError
 
     def _give_up(self) -> None:
         """Gives the lock back, if the session has survived the loss.  Doesn't wait."""

@@ -12,7 +12,7 @@ from typing import Callable, Optional, Sequence, Type, TypeVar
 
 from lockd import acquire, core, waiting
 from lockd.errors import LockLost, Unavailable
-from lockd.grant import Grant, Grants, Holding
+from lockd.grant import Grant, Grants, Holding, current_user
 from lockd.threads import Link
 from lockd.values import Content, content_of
 
@@ -122,7 +122,6 @@ class Held(Grant, Block):
         self._cell = cell  # It must live as long as its locks.
         self._link = cell() if outer is None else outer._link
         self._on_lost: Optional[Callable[[Held], object]] = None
-        self._margin = lock.session.margin
         self._in_block = False
 
     @property
@@ -133,7 +132,7 @@ class Held(Grant, Block):
         self._set_lost()
 
     def _report_loss(self) -> None:
-        self._link.call_later(self._margin, self._give_up_idle)  # The program needs that to stop.
+        self._give_up_later()
         try:  # On a thread of its own, because a log handler or on_lost may wait.
             waiting.spawn(self._tell, "lockd-lost")
         except RuntimeError:  # There are too many, or the program ends.
@@ -149,6 +148,10 @@ class Held(Grant, Block):
                 self._on_lost(self)
             except Exception:
                 _log.exception("on_lost for %s", self.name)
+
+    def _is_stopping(self) -> bool:
+        return (self._in_block and bool(self._levels)
+                and self._user() not in (None, current_user(), waiting.current_user()))
 
     def _give_up_idle(self) -> None:
         if not self._in_block:  # The end of a block gives it back.

@@ -242,10 +242,10 @@ class Link:
 
     def close(self) -> None:
         """Ends the session, which gives back its locks.  Does nothing in a forked child."""
-        self.begin_close()()
+        self.begin_close(awaits_blocks=True)()
 
-    def begin_close(self) -> Callable[[], None]:
-        """The half of close() that doesn't wait.  Returns the other half."""
+    def begin_close(self, awaits_blocks: bool = False) -> Callable[[], None]:
+        """The half of close() that doesn't wait for the cell.  Returns the other half."""
         if self.closed or self.pid != os.getpid():
             return lambda: None
         self.closed = True
@@ -255,8 +255,12 @@ class Link:
             stream.close()
         for read in self._reads.copy():
             read.abandon()
-        deadline = self._closing_deadline()
-        calls = self._end(self._session, deadline)
+        try:
+            for pause in self._session.stop_blocks() if awaits_blocks and self._session else ():
+                sleep(pause)
+        finally:
+            deadline = self._closing_deadline()
+            calls = self._end(self._session, deadline)
 
         def finish() -> None:
             calls.wait(deadline.left)

@@ -164,7 +164,6 @@ class Held(Grant, Block):
         self.lost = Lost(lock.session) if outer is None else outer.lost
         self._link = link if outer is None else outer._link
         self._block: Optional[Block] = None  # That runs under this lock.
-        self._margin = lock.session.margin
 
     @property
     def _members(self) -> Sequence[Held]:
@@ -178,8 +177,11 @@ class Held(Grant, Block):
     def _report_loss(self) -> None:
         if self._outer is None:
             core.log(logging.WARNING, "the lock %s is lost", self.name)
-        if not self._link.loop.is_closed():  # The program needs that time to stop.
-            self._link.loop.call_later(self._margin, self._give_up_idle)
+        self._give_up_later()
+
+    def _is_stopping(self) -> bool:
+        task = None if self._block is None else self._block._task
+        return task is not None and task is not asyncio.current_task() and not task.done()
 
     def _give_up_idle(self) -> None:
         if self._block is None:  # The end of a block gives it back.

@@ -109,9 +109,15 @@ class Link:
     def hold(self, session: Session, holder: Holder) -> None:
         """Arranges for the lock to end when the session is about to end."""
         session.holders.add(holder)
+        if self.closed:  # Another task waits in close().
+            session.end_holders()
         session.end_if_due()  # The timer may already belong to the next session.
         if self._pin is None:
             self._pin_while_held()
+
+    def call_later(self, seconds: float, function: Callable[[], None]) -> None:
+        if not self.loop.is_closed():
+            self.loop.call_later(seconds, function)
 
     def _pin_while_held(self) -> None:
         """A program may drop its last reference after acquire(), and still rely on the lock."""
@@ -125,6 +131,13 @@ class Link:
         self.closed = True
         for stream in self.streams:
             stream.close()
+        try:
+            for pause in self._session.stop_blocks() if self._session else ():
+                await asyncio.sleep(pause)
+        finally:
+            await self._end_session()
+
+    async def _end_session(self) -> None:
         session = self._session
         try:
             if session is not None:
