@@ -37,6 +37,24 @@ func TestTinyTTLIsRefused(t *testing.T) {
 	}
 }
 
+func TestZeroTTLRemovesTheTTL(t *testing.T) {
+	ctx, client := context.Background(), lockdtest.Start(t).Connect(lockd.Config{})
+	for _, ttl := range []time.Duration{time.Second, 0} {
+		if _, err := client.Put(ctx, "a", nil, lockd.TTL(ttl)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := client.Put(ctx, "b", nil, lockd.TTL(2*time.Second)); err != nil {
+		t.Fatal(err)
+	}
+	for err := error(nil); err == nil; time.Sleep(50 * time.Millisecond) {
+		_, err = client.Get(ctx, "b")
+	}
+	if _, err := client.Get(ctx, "a"); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestBusyAndReleasedLocksAlsoMatchErrUnavailable(t *testing.T) {
 	client := lockdtest.Start(t).Connect(lockd.Config{})
 	lock, err := client.Lock(context.Background(), "busy")

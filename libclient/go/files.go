@@ -60,7 +60,8 @@ func TTL(d time.Duration) WriteOption {
 	if d != 0 && d.Milliseconds() == 0 {
 		d = time.Millisecond // The cell refuses this, whereas 0 would make the file permanent.
 	}
-	return func(p *opParams) { p.TTLMS = d.Milliseconds() }
+	ms := d.Milliseconds()
+	return func(p *opParams) { p.TTLMS = &ms }
 }
 
 // Get returns a file, or ErrNoNode.

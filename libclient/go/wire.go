@@ -35,7 +35,7 @@ type opParams struct {
 	Content      *[]byte `json:"content_base64,omitempty"`
 	IfGeneration *int64  `json:"if_generation,omitempty"`
 	IfHeld       *string `json:"if_held,omitempty"`
-	TTLMS        int64   `json:"ttl_ms,omitempty"`
+	TTLMS        *int64  `json:"ttl_ms,omitempty"`
 
 	isAmbiguous bool
 }
