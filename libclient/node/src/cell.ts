@@ -14,7 +14,7 @@ import { closable, type Usable } from "./iterator";
 import type { Params } from "./link";
 import { acquire, type Held, type LockOptions, REPLY_MS } from "./lock";
 import { DirectoryCopy, type Mirror } from "./mirror";
-import { checkNoMore, checkOptions, checkWork, finish } from "./misuse";
+import { checkNoMore, checkOptions, checkRead, checkWork, finish, optionsOf } from "./misuse";
 import { fullName, lockOf, topOf } from "./names";
 import { checkTimeout, type Options, Settings } from "./options";
 import { EphemeralFile, type Registration } from "./registration";
@@ -77,15 +77,13 @@ export class Cell {
 
   /** Waits for the lock, and creates its file if necessary.  Locks aren't reentrant. */
   async lock(name: string, options: LockOptions = {}, ...more: never[]): Promise<Usable<Held>> {
-    checkNoMore(more);
-    return acquire(this.engine, name, options);
+    return acquire(this.engine, name, optionsOf(options, more));
   }
 
   /** Returns undefined if the lock isn't free, or doesn't become free within `timeoutMs`. */
   async tryLock(name: string, options: LockOptions = {}, ...more: never[]):
     Promise<Usable<Held> | undefined> {
-    checkNoMore(more);
-    return unless(acquire(this.engine, name, options, 0), "locked", "lock_delay");
+    return unless(acquire(this.engine, name, optionsOf(options, more), 0), "locked", "lock_delay");
   }
 
   /**
@@ -221,8 +219,8 @@ export class Cell {
   /** Deletes a file or an empty directory.  Fails with `locked` while its lock is in use. */
   async delete(name: string, options: DeleteOptions & CallOptions = {}, ...more: never[]):
     Promise<void> {
-    checkNoMore(more);
-    await this.write(encodeDelete("delete()", name, options, CALL_OPTIONS), options);
+    const own = optionsOf(options, more);
+    await this.write(encodeDelete("delete()", name, own, CALL_OPTIONS), own);
   }
 
   async transact(transaction: Transaction, options: CallOptions = {}, ...more: never[]):
@@ -313,7 +311,7 @@ export class Cell {
 
   private async read<T>(method: string, name: string, options: CallOptions, more: Params = {}):
     Promise<T> {
-    checkOptions("a read", options, CALL_OPTIONS, [], ["conditions", "lifetime"]);
+    checkRead(options, CALL_OPTIONS);
     const full = fullName(name);
     return this.call(method, full, { name: full, ...more }, options);
   }

@@ -176,7 +176,7 @@ export function encodeDelete(what: string, name: string, options: DeleteOptions,
   others: readonly string[]): WireOperation {
   const own = ["guard", "ifGeneration"];
   checkOptions(what, options, [...own, ...others], own,
-    others.includes("ttlMs") ? [] : ["lifetime"]);
+    others.includes("ttlMs") ? ["delay"] : ["lifetime", "delay"]);
   const { guard, ifGeneration } = options;
   return {
     op: "delete",

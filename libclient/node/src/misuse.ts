@@ -4,7 +4,13 @@ import { inspect, types } from "node:util";
 import { invalid } from "./errors";
 
 /** A call that has no use for the options of a topic can safely ignore them. */
-type Topic = "conditions" | "lifetime" | "other";
+type Topic = "conditions" | "lifetime" | "timeout" | "delay" | "other";
+
+/** A call that has the first of these options that it knows doesn't lack the topic's safeguard. */
+const COVERED_BY: Partial<Record<Topic, readonly string[]>> = {
+  lifetime: ["leaseMs"],
+  timeout: ["timeoutMs", "signal"],
+};
 
 /**
  * What an option may mean, in this package or in another library, if ignoring it would be unsafe:
@@ -18,13 +24,13 @@ const MEANINGS: readonly (readonly [topic: Topic, spellings: string, advice: str
   ["conditions", "if when condition conditions compare ifexists ifnotexists ifabsent ifinstance " +
     "exists", "conditions belong in the `if` of a transaction"],
   ["conditions", "then else success failure otherwise", "a transaction is { if, then, else }"],
-  ["other", "timeout deadline wait waittime maxwait acquiretimeout blocking signal abortsignal",
+  ["timeout", "timeout deadline wait waittime maxwait acquiretimeout blocking signal abortsignal",
     "a call takes { timeoutMs } or { signal }, but watch() and observe() only the latter"],
   ["lifetime", "ttl timetolive expire expires expiresin expiry expiration ex px lease leasetime " +
     "duration", "put() takes { ttlMs }, and connect() takes { leaseMs }"],
   ["lifetime", "ephemeral", "lock() takes { ephemeral }, and register() creates an ephemeral file"],
   ["other", "options opts", "pass the options themselves"],
-  ["other", "lockdelay", "lock() takes { lockDelayMs }"],
+  ["delay", "lockdelay", "lock() takes { lockDelayMs }"],
 ];
 
 /** These words have their meaning also as part of a longer name, as in `waitTimeoutMs`. */
@@ -52,7 +58,7 @@ function resembles(a: string, b: string): boolean {
 }
 
 function checkUnknown(what: string, key: string, known: readonly string[],
-  harmless: readonly Topic[]): void {
+  isHarmless: (topic: Topic) => boolean): void {
   const word = stem(key);
   const meant = known.find((option) =>
     resembles(word, stem(option)) || resembles(key.toLowerCase(), option.toLowerCase()));
@@ -62,7 +68,7 @@ function checkUnknown(what: string, key: string, known: readonly string[],
     spelling === word || (spelling.length > 5 && resembles(word, spelling));
   const advice = meant !== undefined ? `did you mean ${meant}?`
     : MEANINGS.find(([topic, spellings]) =>
-      !harmless.includes(topic) && spellings.split(" ").some(means))?.[2];
+      !isHarmless(topic) && spellings.split(" ").some(means))?.[2];
   const message = `${what} has no option ${JSON.stringify(key)}`;
   if (advice !== undefined) {
     throw invalid(`${message}; ${advice}`);
@@ -89,14 +95,19 @@ function isSomethingElse(value: object): boolean {
  * Programs share one object between calls, so the topics in `harmless` cause only the warning.
  */
 export function checkOptions(what: string, options: unknown, known: readonly string[],
-  required: readonly string[] = [], harmless: readonly Topic[] = []): void {
+  required: readonly string[] = [], harmless: readonly Topic[] = ["delay"]): void {
   if (typeof options !== "object" || options === null ||
       (options.constructor !== Object && isSomethingElse(options))) {
     throw invalid(`the options of ${what} must be an object with some of ${known.join(", ")}`);
   }
+  const isHarmless = (topic: Topic): boolean => {
+    const cover = COVERED_BY[topic]?.find((key) => known.includes(key));
+    return harmless.includes(topic) ||
+      (cover !== undefined && (options as Record<string, unknown>)[cover] !== undefined);
+  };
   for (const key in options) {
     if (!known.includes(key)) {
-      checkUnknown(what, key, known, harmless);
+      checkUnknown(what, key, known, isHarmless);
     }
   }
   for (const key of required) {
@@ -124,6 +135,25 @@ export function checkDuration(what: string, options: object, key: string): void 
 export function checkNoMore(more: readonly unknown[]): void {
   if (more.some((argument) => argument !== undefined)) {
     throw invalid("too many arguments; put all options into one object");
+  }
+}
+
+/** Returns the options of a call whose only other argument is a name, which map() may supply. */
+export function optionsOf<T extends object>(options: T, more: readonly unknown[]): Partial<T> {
+  if (typeof options === "number" && more.length === 1 && Array.isArray(more[0])) {
+    return {};
+  }
+  checkNoMore(more);
+  return options;
+}
+
+/** A read has a timeout anyway and needs no guard, so other values than options are harmless. */
+export function checkRead(options: unknown, known: readonly string[]): void {
+  if (typeof options === "number" || (typeof options === "object" && options !== null &&
+      "sequencer" in options && "release" in options)) {
+    warnOnce(`a read ignores its second argument, unless that has some of ${known.join(", ")}`);
+  } else {
+    checkOptions("a read", options, known, [], ["conditions", "lifetime", "delay"]);
   }
 }
 
@@ -201,7 +231,8 @@ export async function finish(result: object): Promise<void> {
     const pending = [];
     for (const found = [value]; found.length > 0;) {
       const part = found.pop();
-      if (typeof part !== "object" || part === null || parts.has(part)) {
+      if (typeof part !== "object" || part === null || parts.has(part) ||
+          (parts.size > SEARCHED_MAX && Object.getPrototypeOf(part) === Object.prototype)) {
         continue;
       }
       parts.add(part);

@@ -85,7 +85,8 @@ export class Settings {
       throw invalid('pass the addresses as { endpoints: "HOST:PORT,..." }');
     }
     checkOptions("connect()", options, ["endpoints", "onlyGiven", "ca", "cert", "key", "tlsName",
-      "credentialFile", "environment", "leaseMs", "timeoutMs", "label", "log"], [], ["conditions"]);
+      "credentialFile", "environment", "leaseMs", "timeoutMs", "label", "log"], [],
+    ["conditions", "timeout"]);
     const read = (given: string | undefined, variable: string): string =>
       given ?? (options.environment === false ? "" : (process.env[variable] ?? ""));
     const endpoints = splitList(read(options.endpoints, "LOCKD_ENDPOINTS"));

@@ -44,6 +44,7 @@ module.exports = {
       () => cell.transact({ then: [{ ...then[0], ifHeld: held }] }),
       () => cell.transact({ then: [{ ...then[0], get: name }] }),
       () => cell.lock(name, { timeout: 1 }),
+      () => cell.lock(name, { maxWait: 1, signal: held.signal }),
       () => cell.lock(name, { timeoutMs: null }),
       () => cell.lock(name, { ttl: 5000 }),
       () => cell.lock(name, () => {}),
@@ -65,7 +66,14 @@ module.exports = {
     for (const [correct, count] of [ // As programs for release 0.4.0 have them.
       [() => cell.put(`${name}-other`, "x", { ttlMs: undefined }), 1],
       [() => cell.get(`${name}-other`, shared), 2],
+      [() => cell.put(`${name}-other`, "x", { lockDelayMs: 1000 }), 1],
+      [() => Promise.all([`${name}-other`].map(cell.get, cell)), 1],
+      [() => cell.get(`${name}-other`, held), 0],
+      [() => Promise.all([`${name}-other`].map(cell.delete, cell)), 0],
+      [() => cell.put(`${name}-other`, "x"), 0],
       [() => cell.delete(`${name}-other`, shared), 1],
+      [async () => (await cell.watch(name, { signal, timeoutMs: 3000 })).close(), 1],
+      [async () => (await connect({ leaseMs: 5000, ttlMs: 1, lockTimeoutMs: 1 })).close(), 2],
       [() => cell.withLock(`${name}-other`, () => {}, { timeoutMs, signal }), 0],
       [() => cell.withLock(`${name}-other`, () => {}, { timeoutMs }), 1],
       [async () => (await connect({ lock: "nightly" })).close(), 1]]) {
