@@ -249,6 +249,7 @@ void mover_copy_acls(struct mover *m, const struct peer *from, const struct peer
     m->action.id = to->cell.id;
     m->action.source_id = from->cell.id;
     m->action.joining = mover_is_joining(to);
+    m->action.is_former = to->cell.report.membership == GROUP_FORMER;
 }
 
 /* Waits for a backoff, and then starts over by reading the cells' state.  Fails with the given

@@ -163,6 +163,7 @@ struct mover_action {
     /* MOVER_COPY_ACLS: the receiving cell isn't a member yet, so its own access lists must not be
      * overwritten or deleted. */
     bool joining;
+    bool is_former; /* With `joining`: it has left a group, so its lists are only old copies. */
     uint64_t until_ms;          /* MOVER_WAIT: the time at which to call mover_next() again. */
     enum mover_outcome outcome; /* MOVER_END: whether the goal was reached, or why not. */
     /* MOVER_NOTE: a progress message.  MOVER_END: the error message, unless the outcome is

@@ -112,6 +112,22 @@ def _() -> None:
         assert group.owner("db") is group.owner("web") is east
 
 
+@case("a former member joins again, although the group's access lists have changed")
+def _() -> None:
+    with Group("east", "west") as group:
+        group.start()
+        east, west = group.cells.values()
+        group.ctl("group", "create", "prod")
+        ok(east.admin("group", "add", west.endpoints))
+        ok(east.admin("put", "acl/team", "ann"))
+        ok(east.admin("put", "acl/old", "ann"))
+        ok(east.admin("group", "remove", "west"))
+        ok(east.admin("put", "acl/team", "bob"))
+        ok(east.admin("rm", "acl/old"))
+        ok(east.admin("group", "add", west.endpoints))
+        assert ok(east.admin("get", "acl/team")) == "bob" and members(group) == ["east", "west"]
+
+
 @case("a cell joins, and the root cell leaves, only once it has no lock that can't move")
 def _() -> None:
     with Group("east", "west") as group:

@@ -335,13 +335,13 @@ static enum exit_code write_lists(struct acl_sync *c)
 }
 
 enum exit_code copy_acls(const struct lockctl *ctl, struct remote *from, struct remote *to,
-                         bool joining)
+                         const struct mover_action *action)
 {
-    struct acl_sync c = {.ctl = ctl, .from = from, .to = to, .joining = joining};
+    struct acl_sync c = {.ctl = ctl, .from = from, .to = to, .joining = action->joining};
     /* The copies first: a change that another writer copies meanwhile must not be undone. */
     enum exit_code code = acl_snapshot_read(ctl, to, &c.found);
     code = code != EXIT_DONE ? code : acl_snapshot_read(ctl, from, &c.wanted);
-    code = code != EXIT_DONE || !joining ? code : check_joiner(&c);
+    code = code != EXIT_DONE || !c.joining || action->is_former ? code : check_joiner(&c);
     code = code != EXIT_DONE ? code : check_principal(&c);
     code = code != EXIT_DONE || !would_expose(&c) ? code : protect_joiner(&c);
     code = code != EXIT_DONE ? code : delete_nodes(&c, /* in_the_way= */ true);

@@ -120,7 +120,7 @@ static enum exit_code act(struct drive *d, const struct mover_action *action)
     if (action->kind == MOVER_COPY_ACLS) {
         struct remote *from = find(d, action->source_id, action->source);
         struct remote *to = from == NULL ? NULL : find(d, action->id, action->endpoints);
-        return to == NULL ? EXIT_OTHER : copy_acls(d->ctl, from, to, action->joining);
+        return to == NULL ? EXIT_OTHER : copy_acls(d->ctl, from, to, action);
     }
     if (action->kind == MOVER_WAIT) {
         clock_sleep_ms((long)min_of(clock_until_ms(action->until_ms), SLEEP_MS_MAX));

@@ -18,10 +18,10 @@
 enum exit_code drive_mover(struct remotes *all, const struct mover_goal *goal);
 
 /* Copies the access control lists from the cell `from` to the cell `to`: the directory acl/, and
- * the names of the lists that protect the root directory.  With `joining`, refuses to overwrite or
- * delete a list that `to` already has.  Prints the reason if it fails. */
+ * the names of the lists that protect the root directory.  Refuses to overwrite or delete a list
+ * of a joining cell's own.  Prints the reason if it fails. */
 enum exit_code copy_acls(const struct lockctl *ctl, struct remote *from, struct remote *to,
-                         bool joining);
+                         const struct mover_action *action);
 
 /* Zero-initialise it, and call znodes_left_note() after each step of the mover, because the final
  * map lacks the removed cell.  znodes_left_warn() then prints a warning if the goal has removed a
