@@ -541,6 +541,10 @@ void service_set_tight_disk(struct service *s, bool tight);
 /* The disk has had no room for a snapshot.  The replica accepts no piece of one for a while. */
 void service_snapshot_dropped(struct service *s, uint64_t now_ms);
 
+/* Transfers the mastership to another voter.  False: this isn't the master, or no voter can take
+ * over. */
+bool service_transfer(struct service *s, uint64_t now_ms);
+
 /* Begins a clean shutdown: refuses new requests, completes those that are under way and
  * hands the mastership over.  The shutdown is complete when service_idle() returns true. */
 void service_hand_over(struct service *s, uint64_t now_ms);

@@ -120,6 +120,7 @@ struct loop {
     ev_async report_ready; /* The writer has something to report. */
     ev_timer wake;         /* Set to service_output.wake_at_ms. */
     ev_timer certificates_timer; /* Looks for changed certificates. */
+    uint64_t next_transfer_ms;   /* See transfer_if_invalid(). */
     ev_io signals;               /* Reads the descriptor of signals_open(). */
 
     struct conns_master master; /* As the connections know it. */

@@ -17,7 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { UPDATE_S = 1 };
+enum { UPDATE_S = 1, TRANSFER_PAUSE_MS = 10 * 60 * 1000 };
 
 /* --------------------------------------------------------- revocation lists */
 
@@ -195,11 +195,38 @@ static void update_all(struct loop *l, bool now)
     }
 }
 
+static bool is_outside_its_term(const struct tls_source *source)
+{
+    const struct tls_term term = tls_context_expiry(tls_source_context(source)).cert;
+    const int64_t now_s = (int64_t)(clock_wall_ms() / 1000);
+    return term.until_s != 0 && (now_s < term.from_s || now_s >= term.until_s);
+}
+
+/* Either clients refuse this replica's certificate, or its clock is wrong and it refuses theirs.
+ * The other replicas may be no better, so the mastership moves only now and then. */
+static void transfer_if_invalid(struct loop *l)
+{
+    bool is_invalid = false;
+    for (uint32_t i = 0; i < l->ports_count; i++) {
+        const struct tls_source *source = l->ports[i].certificates;
+        is_invalid = is_invalid || (source != NULL && is_outside_its_term(source));
+    }
+    const uint64_t now_ms = clock_boottime_ms();
+    if (is_invalid && now_ms >= l->next_transfer_ms && service_transfer(l->service, now_ms)) {
+        l->next_transfer_ms = now_ms + TRANSFER_PAUSE_MS;
+        trace_event(TRACE_WARN, "tls.invalid",
+                    trace_text("reason", "by this machine's clock, its certificate for clients has "
+                                         "expired or isn't valid yet"),
+                    trace_text("consequence", "another replica becomes the master"));
+    }
+}
+
 static void on_update(struct ev_loop *ev, ev_timer *timer, int events)
 {
     (void)ev;
     (void)events;
     update_all(timer->data, /* now= */ false);
+    transfer_if_invalid(timer->data);
     loop_check_builds(timer->data);
 }
 

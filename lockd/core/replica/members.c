@@ -99,6 +99,17 @@ void members_request(struct service *s, const struct wire_request *request)
     service_update_mastership(s);
 }
 
+bool service_transfer(struct service *s, uint64_t now_ms)
+{
+    service_set_time(s, now_ms);
+    if (s->epoch == 0 || s->closing || s->members->transfer.op != 0) {
+        return false;
+    }
+    const enum paxos_rc rc = paxos_transfer(s->paxos, s->now_ms, /* successor= */ 0);
+    service_update_mastership(s);
+    return rc == PAXOS_OK;
+}
+
 static void answer(struct service *s, struct member_change *waiting,
                    enum service_outcome outcome)
 {

@@ -411,6 +411,18 @@ def _():
         steady.call("node.put", name=FILE, content="x")
 
 
+@case("a master whose clock is past the end of its own certificate hands over")
+def _():
+    with Authority() as authority, Cell(plain=True, **FIRM) as cell:
+        authority.protect(cell, peers=False)
+        master = cell.start()
+        reissue(authority, authority.files(f"replica-{master.number}"), hours_left=BRIEF_HOURS)
+        wait_for("the transfer", lambda: "tls.invalid" in master.log(), 20)
+        others = [each for each in cell.replicas if each is not master]
+        with cell.master(among=others).connect() as connection:
+            connection.call("node.put", name=FILE, content="x")
+
+
 @case("a replica's connections end when its certificate expires, but a quorum that expires stays")
 def _():
     with Authority() as authority, Cell(plain=True) as cell:
