@@ -479,6 +479,16 @@ static enum paxos_rc remove_member(const struct paxos *p, const struct paxos_cha
     return PAXOS_OK;
 }
 
+/* A voter may have sent a message lately and yet be gone, or be unable to receive. */
+static bool is_removal_confirmed(const struct paxos *p, const struct paxos_change *change)
+{
+    uint32_t answered = bit(p->self);
+    for (uint32_t i = 0; i < member_count(p); i++) {
+        answered |= p->peer[i].round >= change->round ? bit(i) : 0;
+    }
+    return majority_of(p->voting & ~bit(member_index(p, change->id)), answered);
+}
+
 enum paxos_rc paxos_change_members(struct paxos *p, uint64_t now_ms,
                                    const struct paxos_change *change, uint64_t *ret_number)
 {
@@ -495,7 +505,9 @@ enum paxos_rc paxos_change_members(struct paxos *p, uint64_t now_ms,
                              : change->type == PAXOS_REMOVE
                                  ? remove_member(p, change, &next, &leaving)
                                  : add_member(change, &next);
-    if (rc == PAXOS_OK) {
+    if (rc == PAXOS_OK && leaving != 0 && !is_removal_confirmed(p, change)) {
+        *ret_number = 0;
+    } else if (rc == PAXOS_OK) {
         change_begin(p, &next);
         p->change.leaving = leaving;
         propose_change(p);

@@ -378,13 +378,15 @@ struct paxos_change {
     enum paxos_change_type type;
     paxos_id id;
     char address[PAXOS_ADDRESS_MAX]; /* Of a member that is added. */
+    uint64_t round; /* For a removal: a confirmation round that the other voters must answer. */
 };
 
 /* Begins one change of the members.  The master refuses other proposals until the change is
  * chosen.  `ret_number` is the number that the list of members will then have.  If the
  * mastership ends before that, the change may or may not take effect.  If the result is not
  * PAXOS_OK, the change has no effect.  A voter is removed in two steps, and a new master gives
- * it its vote back if only the first was chosen. */
+ * it its vote back if only the first was chosen.  While too few voters have answered
+ * `change->round`, nothing begins, and the result is PAXOS_OK with the number 0. */
 PAXOS_MUST_USE enum paxos_rc paxos_change_members(struct paxos *p, uint64_t now_ms,
                                                   const struct paxos_change *change,
                                                   uint64_t *ret_number);

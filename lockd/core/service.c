@@ -395,6 +395,7 @@ const struct service_output *service_turn(struct service *s, uint64_t now_ms, ui
     s->turn++;
     forget_all(s);
     tick(s);
+    members_continue(s);
     propose(s, wall_ms);
     shutdown_continue(s);
 

@@ -20,14 +20,18 @@
 struct member_change {
     uint64_t client;
     uint64_t tag;
-    uint64_t number; /* Of the configuration that results from the change. */
+    uint64_t number; /* Of the configuration that results from the change; 0: not begun yet. */
     uint8_t op;      /* 0: no request is waiting. */
 };
 
 struct members {
     struct member_change change;
     struct member_change transfer;
+    struct paxos_change wanted; /* That of `change`. */
+    uint64_t confirm_by_ms;     /* A removal is refused if it hasn't begun by then. */
 };
+
+enum { CONFIRM_MS = 1000 };
 
 static void refuse(struct service *s, const struct wire_request *request, enum paxos_rc rc)
 {
@@ -52,6 +56,12 @@ static enum paxos_rc change_members(struct service *s, const struct wire_request
     if (request->address.size > 0) {
         memcpy(change.address, request->address.data, request->address.size);
     }
+    if (change.type == PAXOS_REMOVE &&
+        paxos_confirm(s->paxos, s->now_ms, /* urgent= */ true, &change.round) != PAXOS_OK) {
+        return PAXOS_NOT_MASTER;
+    }
+    s->members->wanted = change;
+    s->members->confirm_by_ms = s->now_ms + s->config.paxos.lease_ms + CONFIRM_MS;
     return paxos_change_members(s->paxos, s->now_ms, &change, ret_number);
 }
 
@@ -122,9 +132,30 @@ static void answer(struct service *s, struct member_change *waiting,
     *waiting = (struct member_change){0};
 }
 
+/* Heartbeats cause enough turns to notice the deadline. */
+void members_continue(struct service *s)
+{
+    struct member_change *waiting = &s->members->change;
+    if (waiting->op == 0 || waiting->number != 0) {
+        return;
+    }
+    const enum paxos_rc rc =
+        s->now_ms > s->members->confirm_by_ms
+            ? PAXOS_NO_MAJORITY
+            : paxos_change_members(s->paxos, s->now_ms, &s->members->wanted, &waiting->number);
+    if (rc != PAXOS_OK) {
+        const enum service_outcome outcome =
+            rc == PAXOS_NOT_MASTER ? SERVICE_NOT_MASTER : SERVICE_NOT_POSSIBLE;
+        reply_add(s, waiting->client, waiting->tag, waiting->op, outcome)->members_rc =
+            rc == PAXOS_NOT_MASTER ? PAXOS_OK : rc;
+        *waiting = (struct member_change){0};
+    }
+    service_update_mastership(s);
+}
+
 void members_changed(struct service *s, const struct paxos_status *status, enum paxos_end end)
 {
-    if (s->members->change.op != 0 &&
+    if (s->members->change.op != 0 && s->members->change.number != 0 &&
         (status->members->number >= s->members->change.number || end == PAXOS_END_REMOVED)) {
         answer(s, &s->members->change, SERVICE_DONE);
     }
@@ -132,7 +163,8 @@ void members_changed(struct service *s, const struct paxos_status *status, enum 
 
 void members_lost(struct service *s)
 {
-    answer(s, &s->members->change, SERVICE_UNKNOWN);
+    answer(s, &s->members->change,
+           s->members->change.number != 0 ? SERVICE_UNKNOWN : SERVICE_NOT_MASTER);
     answer(s, &s->members->transfer, SERVICE_DONE); /* Whichever replica is master next. */
 }
 

@@ -9,6 +9,9 @@
 
 void members_request(struct service *s, const struct wire_request *request);
 
+/* Begins a removal once the remaining voters have shown that they answer. */
+void members_continue(struct service *s);
+
 /* Answers the operator whose change is in force now. */
 void members_changed(struct service *s, const struct paxos_status *status, enum paxos_end end);
 

@@ -37,6 +37,16 @@ def lose(cell, replica):
     cell.replicas.remove(replica)
 
 
+@case("a voter isn't removed if another one has only just gone silent")
+def _():
+    with Cell(master_lease_ms=3000) as cell:
+        master = cell.start()
+        silent, other = cell.followers()
+        silent.pause()
+        fails(CONFLICT, member(cell, "remove", other.number, endpoints=master.client), "too few")
+        ok(master.lockctl("put", "f", "still served"))
+
+
 @case("a voter joins, and is replaced when its store is lost")
 def _():
     with Cell(**FIRM) as cell:
