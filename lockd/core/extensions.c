@@ -63,8 +63,13 @@ bool hook_redirects_write(struct service *s, const struct wire_request *request,
 static bool is_elsewhere(const struct service *s, const struct wire_request *request,
                          struct bytes path)
 {
-    if (request->method == OP_NODE_TXN && !txn_first_path(s, &request->txn, &path)) {
-        return false;
+    if (request->method == OP_NODE_TXN) {
+        const struct bytes home = request->txn.coordinating_name; /* Its cell stores the results. */
+        if ((home.size > 0 && name_path(s, home, /* prefix= */ true, &path) &&
+             group_serves(s, path)) ||
+            !txn_first_path(s, &request->txn, &path)) {
+            return false;
+        }
     }
     return !group_serves(s, path);
 }

@@ -140,7 +140,7 @@ struct loop {
                            */
     unsigned shortages;   /* Bits of enum paxos_shortage, as reported to the service. */
     uint64_t free_disk;   /* In bytes, as the writer has reported last; 0: it hasn't yet. */
-    uint64_t unpack_bytes; /* For a directory that is arriving from another cell. */
+    uint64_t promised_disk; /* See loop_check_space(). */
     struct headroom headroom; /* As of the last check of memory. */
     uint64_t memory_ms;   /* When memory was last checked. */
     uint64_t memory_next; /* It is checked again when the state has this size. */
@@ -207,7 +207,7 @@ bool loop_is_short(const struct loop *l, enum paxos_shortage low, uint64_t free_
  * Above that, `reusable` bytes count as free too.  True: the shortage has begun or ended. */
 bool loop_report_free(struct loop *l, enum paxos_shortage low, enum paxos_shortage critical,
                       uint64_t free_bytes, uint64_t reusable, uint64_t reserve);
-void loop_check_space(struct loop *l); /* Call when `free_disk` or `unpack_bytes` has changed. */
+void loop_check_space(struct loop *l); /* Call when `free_disk` or `promised_disk` has changed. */
 
 /* Tells the service and the store whether a member may run an old build.  Call regularly. */
 void loop_check_builds(struct loop *l);

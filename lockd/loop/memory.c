@@ -87,8 +87,9 @@ void loop_check_memory(struct loop *l, uint64_t now_ms)
     const uint64_t state = counts.memory_bytes + promised + unpack +
                            service_local_bytes(l->service) +
                            (uint64_t)clients_count(l->clients) * CLIENTS_TLS_BYTES;
-    if (unpack != l->unpack_bytes && l->free_disk != 0) {
-        l->unpack_bytes = unpack;
+    const uint64_t on_disk = unpack + (promised >> 20 << 20); /* In steps of a MiB. */
+    if (on_disk != l->promised_disk && l->free_disk != 0) {
+        l->promised_disk = on_disk;
         loop_check_space(l);
     }
     if (now_ms < l->memory_ms + CHECK_MS && state < l->memory_next) {

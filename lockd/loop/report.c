@@ -44,12 +44,12 @@ bool loop_report_free(struct loop *l, enum paxos_shortage low, enum paxos_shorta
     return ((l->shortages ^ before) & low) != 0;
 }
 
-/* A cell can't refuse to unpack a directory that it has received, so that space counts as used.
- * Unpacking may take half of the reserve. */
+/* A cell can't refuse to unpack a directory that it has received, or to store the lock-delays of
+ * holders that fail, so that space counts as used.  They may take half of the reserve. */
 void loop_check_space(struct loop *l)
 {
     const uint64_t reserve = (uint64_t)l->config->disk_reserve_mib << 20;
-    const uint64_t promised = l->unpack_bytes - min_of(l->unpack_bytes, reserve / 2);
+    const uint64_t promised = l->promised_disk - min_of(l->promised_disk, reserve / 2);
     const uint64_t free_bytes = l->free_disk - min_of(l->free_disk, promised);
     if (loop_report_free(l, PAXOS_DISK_LOW, PAXOS_DISK_CRITICAL, free_bytes, /* reusable= */ 0,
                          reserve)) {

@@ -21,6 +21,8 @@ enum {
     SMALL_LOCAL_MAX = 2 * 1024 * 1024,   /* The same for watches, caches or connections. */
     OPERATOR_FREE_MIN = 4 * 1024 * 1024, /* With less free memory, no operator writes either. */
     MANY_HOLDINGS = 4096, /* A session with this many locks and handles could fill the disks. */
+    CROWD_HOLDINGS = 65536, /* So could all sessions together... */
+    FEW_HOLDINGS = 16,      /* ...unless each has only so many. */
     MANY_ACL_SETS = 4096,
     MANY_RESULTS = 64,    /* Of a session that doesn't acknowledge them. */
     FEW_OTHERS = 4,       /* Operations that may accompany the deletions of a transaction. */
@@ -34,7 +36,7 @@ enum {
     "replicas have little memory left, and the sessions and locks of this client's principal " \
     "use much of it; release locks or close sessions, or see `lockctl health`"
 #define TOO_MANY_HOLDINGS                                                                      \
-    "disks of the cell are nearly full, and this session has thousands of locks or open "      \
+    "disks of the cell are nearly full, and this session has many locks or open "              \
     "nodes; release some, or see `lockctl health`"
 
 /* ------------------------------------------------------------------- users */
@@ -275,8 +277,11 @@ static bool enlarges_session(const struct service *s, const struct wire_request 
 static bool holds_many(const struct service *s, const struct wire_request *request)
 {
     struct lease_session session;
+    const struct lease_counts all = lease_counts(s->state);
+    const bool is_crowded = all.held + all.waiting + all.opens >= CROWD_HOLDINGS;
     return lease_session_get(s->state, request->session, &session) &&
-           (uint64_t)session.held + session.waiting + session.opens >= MANY_HOLDINGS;
+           (uint64_t)session.held + session.waiting + session.opens >=
+               (is_crowded ? FEW_HOLDINGS : MANY_HOLDINGS);
 }
 
 bool shortage_refuses(struct service *s, const struct wire_request *request,

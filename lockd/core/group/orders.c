@@ -68,12 +68,32 @@ static uint64_t or_unlimited(uint64_t free_bytes)
     return free_bytes == 0 ? UINT64_MAX : free_bytes;
 }
 
+/* The source deletes the directory in one checkpoint.  If its nodes lie between others, each takes
+ * a page of the WAL. */
+static bool may_fill_disk(const struct service *s, struct bytes top)
+{
+    enum { PAGE_BYTES = 4096 };
+    struct lease_stat stat;
+    struct bytes content;
+    const uint64_t free_bytes = or_unlimited(s->free_disk);
+    return free_bytes < 2 * lease_counts(s->state).memory_bytes && group_is_sharded(top) &&
+           bytes_equal(group_top(top), top) &&
+           lease_get(s->state, top, &stat, &content) == LEASE_OK &&
+           lease_group_measure(s->state, top).nodes * PAGE_BYTES > free_bytes - free_bytes / 4;
+}
+
 /* Proposes GROUP_FREEZE or GROUP_TAKE, in the form that all replicas execute alike. */
 static void request_with_times(struct service *s, const struct wire_request *request,
                                struct group_order order)
 {
     uint8_t room[SHORT_ORDER_MAX];
     struct wire_request own = *request;
+    if (order.step == GROUP_FREEZE && s->epoch != 0 && may_fill_disk(s, order.name)) {
+        reply_to(s, request, SERVICE_LOW_SPACE)->detail =
+            "to move this directory away, the cell may need 4 KiB of disk space for each of its "
+            "nodes; free some, or first move smaller directories";
+        return;
+    }
     order.exact_times = s->level >= PAXOS_LEVEL_ACL_COPIES;
     if (order.step == GROUP_FREEZE) {
         const uint64_t free_bytes =

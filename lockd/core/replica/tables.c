@@ -20,6 +20,7 @@
 #include "lockd/core/replica/pace.h"
 
 #include "paxos/base/hash.h"
+#include "paxos/base/min_max.h"
 #include "paxos/codec.h"
 #include "paxos/base/pure.h"
 
@@ -35,6 +36,7 @@ enum {
 
 enum {
     KEPT_BYTES_MAX = 24 << 20, /* Buffers that a busy replica keeps for its next checkpoint. */
+    CHANGED_ROWS_MIN = 256,    /* However full the disk is. */
     ROW_BYTES_MIN = 64,        /* Smaller rows, such as deletions, take as long to write. */
 };
 
@@ -225,9 +227,18 @@ uint64_t tables_slot(const struct service *s)
     return s->tables->slot;
 }
 
+/* Each row may take a page of the WAL, and a checkpoint must fit the disk. */
+static uint64_t changed_rows_max(const struct service *s)
+{
+    enum { PAGE_BYTES = 4096, FREE_SHARE = 8 };
+    const uint64_t fitting =
+        s->free_disk == 0 ? UINT64_MAX : s->free_disk / FREE_SHARE / PAGE_BYTES;
+    return min_of(scaled(s, CHANGED_ROWS), max_of(fitting, CHANGED_ROWS_MIN));
+}
+
 static bool is_full(const struct service *s)
 {
-    return s->tables->dirty && (lease_rows_count(s->state) >= scaled(s, CHANGED_ROWS) ||
+    return s->tables->dirty && (lease_rows_count(s->state) >= changed_rows_max(s) ||
                                 lease_rows_bytes(s->state) >= scaled(s, CHANGED_BYTES));
 }
 

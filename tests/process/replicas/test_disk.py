@@ -196,9 +196,30 @@ def _():
             assert "result" in acquire(leaking, 100)
         fill(cell.master().folder, leave_mib=24)
         error = wait_for("a refusal", lambda: acquire(leaking, 1).get("error"))
-        assert "thousands of locks" in error["message"], error
+        assert "many locks" in error["message"], error
         numbers = count(1)
         assert "result" in acquire(other, 1)
+
+
+@case("on a nearly full disk, deleting files that lie between others ends no replica", seconds=120)
+def _():
+    with small_disks(mib=160, count=1) as cell, cell.master().connect() as connection:
+        names = [f"/ls/local/{n}" for n in range(12000)]
+        for first in range(0, len(names), 50):
+            connection.call("node.txn", then=[
+                {"op": "put", "name": name + suffix, "content": content}
+                for name in names[first:first + 50]
+                for suffix, content in (("", ""), ("-kept", "x" * 900))])
+        applied = cell.master().status()["slot_applied"]
+        wait_for("a checkpoint", lambda: cell.master().status()["slot_tables"] >= applied)
+        fill(cell.master().folder, leave_mib=10)
+        wait_refused(cell)
+        for first in range(0, len(names), 100):
+            connection.request("node.txn", then=[{"op": "delete", "name": name}
+                                                 for name in names[first:first + 100]])
+        assert all("result" in connection.answer() for _ in range(0, len(names), 100))
+        applied = cell.master().status()["slot_applied"]
+        wait_for("a checkpoint", lambda: cell.master().status()["slot_tables"] >= applied)
 
 
 @case("a follower that has no room for its snapshot doesn't count as a spare voter", seconds=120)
