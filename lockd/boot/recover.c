@@ -210,13 +210,16 @@ static uint64_t first_revision(const struct recovery *recovery, uint64_t wall_ms
 }
 
 /* The zxid of an imported tree may be far ahead of the line, and keeps that lead.  It must not gain
- * more, because a later restore of an older backup couldn't know of that. */
+ * more, because a later restore of an older backup couldn't know of that.  A backup has its date
+ * from lockctl's clock, so it may be younger than it seems, but not older than its revision. */
 static uint64_t first_zxid(const struct recovery *recovery, uint64_t wall_ms)
 {
     const uint64_t zxid = (uint64_t)znode_counts(recovery->state).zxid;
     const uint64_t written_ms = recovery->wall_ms;
     const bool keeps_lead = written_ms != 0 && written_ms <= wall_ms;
-    const uint64_t rise = keeps_lead ? group_line(wall_ms) - group_line(written_ms) : 0;
+    const uint64_t line = group_line(wall_ms);
+    const uint64_t since = max_of(group_line(written_ms), lease_position(recovery->state).revision);
+    const uint64_t rise = keeps_lead ? line - min_of(since, line) : 0;
     return zxid + min_of(rise, LEAD_KEPT_MAX) + hidden_changes(written_ms, wall_ms);
 }
 

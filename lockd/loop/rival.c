@@ -9,6 +9,7 @@
 #include "lockd/loop/internal.h"
 
 #include "lease/group/group.h"
+#include "lockd/boot/boot.h"
 #include "lockd/boot/rival.h"
 #include "lockd/os/trace.h"
 
@@ -43,6 +44,12 @@ static void start_search(const struct config *config)
     }
 }
 
+/* A restored cell beside a larger one may be a drill.  A recovered one has its old store. */
+static bool is_twin(const struct loop *l, struct rival rival)
+{
+    return rival.is_alone || (rival.address != NULL && boot_has_file(l->config, "store.db.before"));
+}
+
 static void on_tick(struct ev_loop *ev, ev_timer *timer, int events)
 {
     (void)events;
@@ -51,7 +58,7 @@ static void on_tick(struct ev_loop *ev, ev_timer *timer, int events)
         ev_timer_stop(ev, timer);
     } else if (atomic_load(&search.is_running)) {
         return;
-    } else if (!search.rival.is_alone) {
+    } else if (!is_twin(l, search.rival)) {
         start_search(l->config);
     } else {
         trace_event(TRACE_ERROR, "replica.ended",

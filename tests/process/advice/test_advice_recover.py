@@ -116,6 +116,19 @@ def _() -> None:
         add_replica(cell, 4)
 
 
+@case("a recovered cell ends if the old majority returns before it has granted a lock")
+def _() -> None:
+    with Cell(3, **STEADY) as cell:
+        recovered = fill(cell)
+        for replica in cell.replicas:
+            replica.terminate()
+        ok(recovered.lockd("recover", "--force"))
+        for replica in cell.replicas:
+            replica.start()
+        wait_for("the end", lambda: "run only one of the copies" in recovered.log(), 20)
+        assert recovered.wait_exit() == 1
+
+
 @case("init leads to a running cell, and init --join to a further or a replacing member")
 def _() -> None:
     with Cell(2, **FIRM) as cell:

@@ -9,7 +9,8 @@ import sqlite3
 import struct
 import time
 
-from harness import web
+from harness import web, znodes
+from harness import zookeeper as zk
 from harness.cell import LOCKCTL, LOCKD, LOCKDUMP, Cell, run
 from harness.outcome import ok
 from harness.program import Program
@@ -242,6 +243,26 @@ def _():
         old, new = re.search(r"went from (\d+) to (\d+)",
                              ok(replica.lockd("restore", backup))).groups()
         assert int(new) > int(old) + 1_000_000
+
+
+@case("restore: a backup from a slow clock doesn't put the zxid ahead of later restores")
+def _():
+    with Cell(count=1, zookeeper=True) as cell:
+        replica, zxids = cell.start(), []
+        with znodes.connect(replica) as client:
+            client.ok(zk.create("/saved"))
+        replica.terminate()
+        ok(replica.lockd("recover", "--force"))
+        back_up(replica, cell.folder / "slow", ahead_ms=-3600_000)
+        back_up(replica, cell.folder / "right")
+        for backup in "slow", "right":
+            replica.wipe()
+            ok(replica.lockd("restore", cell.folder / backup))
+            replica.start()
+            cell.master()
+            zxids.append(int(zk.word(replica.zookeeper, "srvr").split("Zxid: ")[1].split()[0], 16))
+            replica.terminate()
+        assert zxids[0] < zxids[1] + (60 << 21), zxids  # As if a minute had passed.
 
 
 @case("restore: a cell restored twice from the same backup never repeats a revision")
