@@ -241,14 +241,14 @@ static bool waits_for_events(struct service *s, struct zk_connection *c, const s
  * no zxid. */
 static bool is_abandoned(const struct service *s, struct zk_connection *c, int32_t xid)
 {
-    enum { XIDS_HALF = 1 << 30 }; /* They wrap around. */
+    enum { XIDS_BEHIND_MAX = 1 << 16 }; /* Few, because xids wrap around. */
     struct lease_session session;
     if (c->has_numbered || xid < 0) {
         return false;
     }
     c->has_numbered = true;
     return xid > 1 && c->last_zxid > 0 && lease_session_get(s->state, c->session->id, &session) &&
-           (uint32_t)session.ack_floor - (uint32_t)xid < XIDS_HALF;
+           (uint32_t)session.ack_floor - (uint32_t)xid < XIDS_BEHIND_MAX;
 }
 
 /* Call it when no earlier request of the connection waits. */

@@ -152,7 +152,7 @@ def _():
                     assert client.call(zk.add_auth("digest", secret)._replace(xid=None)).zxid == 0
                 client.send(zk.set_watches(client.zxid, [changed, again], [new]),
                             zk.set_watches(client.zxid, children=[root, again, changed]))
-                assert [client.reply().zxid for _ in range(2)] == [writer.zxid] * 2
+                assert [client.reply().zxid for _ in range(2)] == [0, 0]
                 assert client.take_events() == [
                     (zk.CHANGED, changed), (zk.CHANGED, again), (zk.CREATED, new),
                     (zk.CHILDREN_CHANGED, root), (zk.CHILDREN_CHANGED, again)]

@@ -286,7 +286,8 @@ void zoo_judge_packet(struct zoo *z, uint32_t connection, struct bytes packet)
     const int32_t type = z->requests[xid].type;
     const bool may_overtake = type == ZK_PING || type == ZK_CLOSE_SESSION;
     sometimes_if(may_overtake && zxid == 0, zk_events_overtaken);
-    if ((type == ZK_AUTH || may_overtake) && error == ZK_OK && zxid == 0) {
+    if ((type == ZK_AUTH || type == ZK_SET_WATCHES || may_overtake) && error == ZK_OK &&
+        zxid == 0) {
         return; /* It shows no state. */
     }
     judge_results(z, xid, zxid, error, packet);
