@@ -50,7 +50,7 @@ func TestZeroTTLRemovesTheTTL(t *testing.T) {
 	for err := error(nil); err == nil; time.Sleep(50 * time.Millisecond) {
 		_, err = client.Get(ctx, "b")
 	}
-	if _, err := client.Get(ctx, "a"); err != nil {
+	if err := client.Delete(ctx, "a", lockd.TTL(0)); err != nil {
 		t.Error(err)
 	}
 }

@@ -46,6 +46,9 @@ func newOp(p opParams, options []WriteOption) Op {
 	for _, option := range options {
 		option(&p)
 	}
+	if p.Content == nil && p.TTLMS != nil && *p.TTLMS == 0 { // A deletion may share a put's options.
+		p.TTLMS = nil
+	}
 	if p.isAmbiguous {
 		return Op{p, newError(ErrInvalid, "a write takes one IfHeld and one IfGeneration; "+
 			"for more conditions, use Commit")}

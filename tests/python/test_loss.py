@@ -741,11 +741,15 @@ def test_close_lets_a_task_stop_before_the_lock_is_free(endpoints: str) -> None:
     asyncio.run(work())
 
 
-def test_close_lets_a_thread_stop_before_the_lock_is_free(endpoints: str) -> None:
+@pytest.mark.parametrize("was_lost", [False, True])
+def test_close_lets_a_thread_stop_before_the_lock_is_free(endpoints: str, was_lost: bool) -> None:
     client, inside, steps = lockd.connect(endpoints), threading.Event(), []
 
     def hold() -> None:
-        with client.lock("loss/stopping-thread") as held:
+        with client.lock("loss/stopping-thread", lock_delay=30) as held:
+            held._lock.session.margin = 0.01  # So that the block needs the lock-delay too.
+            if was_lost:
+                held._lock.session.end_holders()
             inside.set()
             held.lost.wait()
             time.sleep(0.2)
@@ -759,17 +763,21 @@ def test_close_lets_a_thread_stop_before_the_lock_is_free(endpoints: str) -> Non
         assert isinstance(job.exception(), lockd.LockLost)
 
 
-def test_lost_lock_outside_a_block_keeps_its_lock_delay(endpoints: str, outage: Any) -> None:
+@pytest.mark.parametrize("is_released", [False, True])
+def test_lost_lock_keeps_its_lock_delay(endpoints: str, outage: Any, is_released: bool) -> None:
     with lockd.connect(endpoints, lease=LONG) as client, lockd.connect(endpoints) as other:
-        delayed = client.lock("loss/delayed", lock_delay=60).acquire()
+        delayed = client.lock(f"loss/delayed-{is_released}", lock_delay=60).acquire()
         plain = client.lock("loss/undelayed").acquire()
         delayed._margin = plain._margin = 0.05
         outage.begin(plain, margin=LONG)
         wait_for("the loss to be reported", lambda: delayed.lost.is_set() and plain.lost.is_set())
         outage.end()
         other.lock("loss/undelayed").acquire().release()
+        if is_released:
+            with pytest.raises(lockd.LockLost):
+                delayed.release()
         with pytest.raises(lockd.NotAcquired):
-            other.lock("loss/delayed", timeout=0.2).acquire()
+            other.lock(f"loss/delayed-{is_released}", timeout=0.2).acquire()
 
 
 @pytest.mark.parametrize("has_session", [False, True])

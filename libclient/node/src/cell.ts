@@ -93,7 +93,7 @@ export class Cell {
   async withLock<T>(name: string, work: (held: Held) => T | Promise<T>, options: LockOptions = {}):
     Promise<T> {
     checkWork(work);
-    return this.use(await acquire(this.engine, name, options), work);
+    return this.use(await acquire(this.engine, name, options), work, options.lockDelayMs);
   }
 
   /** Whether a lock is still held under this sequencer, by any client. */
@@ -134,7 +134,7 @@ export class Cell {
   async withLeadership<T>(name: string, value: Content, work: (held: Held) => T | Promise<T>,
     options: CampaignOptions = {}): Promise<T> {
     checkWork(work);
-    return this.use(await this.campaign(name, value, options), work);
+    return this.use(await this.campaign(name, value, options), work, options.lockDelayMs);
   }
 
   async leader(name: string, options: CallOptions = {}): Promise<Leader | undefined> {
@@ -275,7 +275,8 @@ export class Cell {
     options.signal?.throwIfAborted();
   }
 
-  private async use<T>(held: Usable<Held>, work: (held: Held) => T | Promise<T>): Promise<T> {
+  private async use<T>(held: Usable<Held>, work: (held: Held) => T | Promise<T>, delayMs = 0):
+    Promise<T> {
     const running = (async (): Promise<T> => {
       const value = await work(held);
       if (typeof value === "object" && value !== null) {
@@ -283,7 +284,7 @@ export class Cell {
       }
       return value;
     })();
-    this.engine.works.add(running);
+    this.engine.works.set(running, delayMs);
     let result: T;
     try {
       result = await running.finally(() => this.engine.works.delete(running));

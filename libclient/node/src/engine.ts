@@ -26,7 +26,7 @@ interface Visit {
 export class Engine {
   /** The locks that the client holds or awaits. */
   readonly claims = new Set<Claim>();
-  readonly works = new Set<Promise<unknown>>(); // Those of withLock() that are running.
+  readonly works = new Map<Promise<unknown>, number>(); // Of withLock(), with their lock-delays.
   /**
    * The last registration of each name, until its handle is closed.
    *
@@ -143,7 +143,8 @@ export class Engine {
     [...this.claims].forEach((claim) => claim.stop(error));
     const used = new Set([...this.claims].flatMap((claim) => claim.sessions));
     if (this.works.size > 0) { // They get as much time to stop as after any other loss.
-      await within(Promise.allSettled(this.works), STOP_MS, undefined, ignore).catch(ignore);
+      await Promise.allSettled([...this.works].map(([work, delayMs]) =>
+        within(work, STOP_MS + delayMs, undefined, ignore)));
     }
     const limitMs = Math.min(this.settings.timeoutMs, this.settings.leaseMs);
     const close = (session: Session): Promise<unknown> =>

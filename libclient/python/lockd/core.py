@@ -149,10 +149,6 @@ class Holder:
         """Follows _end(), unless the program itself has closed the session."""
         raise NotImplementedError
 
-    def _is_stopping(self) -> bool:
-        """Whether another thread or task than the caller is still in the lock's block."""
-        return False
-
 
 class Session:
     """A session, and the locks that depend on it."""
@@ -209,8 +205,11 @@ class Session:
     def stop_blocks(self) -> Iterator[float]:
         """Ends the locks before a close.  Yields the pauses that give their blocks as much time to
         stop as after any other loss."""
-        ended, deadline = self.end_holders(), Deadline(self.margin)
-        while deadline.left and (ended := [each for each in ended if each._is_stopping()]):
+        self.end_holders()
+        began = time.monotonic()
+        grants = [each() for each in self.by_token.valuerefs()]  # Also those that were lost before.
+        while grants := [each for each in grants if each is not None and each._is_stopping()
+                         and time.monotonic() - began < self.margin + each._options.lock_delay]:
             yield 0.005
 
 

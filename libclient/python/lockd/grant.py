@@ -153,6 +153,7 @@ class Grant(Holding, core.Holder):
         self._lock: Optional[acquire.Lock] = lock  # None: given back.
         self._options = lock.options
         self._margin = lock.session.margin
+        self._is_delaying = False  # See _give_up_later().
         self._outer = outer
         self._unreleased = [True]  # The thread that takes this out ends the level.
         # An item for each level that hasn't ended.  All levels share the list.
@@ -274,7 +275,7 @@ class Grant(Holding, core.Holder):
         if self is not first:
             self._give_up()
         if lost or first._deleted:
-            if not self._levels:
+            if not self._levels and (first._deleted or not first._is_delaying):
                 first._give_up()
             if first._deleted and self._pid == os.getpid():
                 return None
@@ -294,10 +295,16 @@ class Grant(Holding, core.Holder):
             if left > 0 and self._lock is not None:
                 self._link.call_later(self._margin, lambda: wait(left - self._margin))
             else:
+                self._is_delaying = False
                 self._give_up_idle()
+        self._is_delaying = self._options.lock_delay > 0
         wait(self._margin + self._options.lock_delay)
 
     def _give_up_idle(self) -> None:
+        raise NotImplementedError
+
+    def _is_stopping(self) -> bool:
+        """Whether another thread or task than the caller is still in the lock's block."""
         raise NotImplementedError
 
     def _give_up(self) -> None:

@@ -154,7 +154,7 @@ class Held(Grant, Block):
                 and self._user() not in (None, current_user(), waiting.current_user()))
 
     def _give_up_idle(self) -> None:
-        if not self._in_block:  # The end of a block gives it back.
+        if not (self._in_block and self._levels):  # The end of a block gives it back.
             self._give_up()
 
 

@@ -335,8 +335,14 @@ final class Habits {
       return job;
     }))).start();
     begun.await();
+    Thread second = new Thread(() -> {
+      client.close();
+      expect(stopped.getCount() == 0, "one of two calls of close() has returned too early");
+    });
+    second.start();
     client.close();
     expect(stopped.getCount() == 0, "the lock was released before its returned work had stopped");
+    second.join();
   }
 
   private void iterator() throws Exception {

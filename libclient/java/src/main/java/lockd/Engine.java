@@ -35,8 +35,6 @@ final class Engine {
   final UnusedRequests unusedRequests = new UnusedRequests();
   /** The last registration of each name, until its handle is closed. */
   final Map<String, Registration> registrations = new ConcurrentHashMap<>();
-  // The ends of the works that run under withLock(), and their threads.
-  final Map<CompletableFuture<Void>, Thread> works = new ConcurrentHashMap<>();
   final List<Session> sessions = new ArrayList<>();
   /** The locks that the client holds or awaits. Its forEach() needs no memory. */
   final Set<HeldLock> locks = Collections.newSetFromMap(new HashMap<>());
@@ -53,6 +51,7 @@ final class Engine {
   private final List<Link> links = new ArrayList<>(); // Until all their requests have ended.
   private final List<Cell> cells = new ArrayList<>(); // The first has the configured endpoints.
   private final Map<String, Cell> routes = new HashMap<>();
+  private final CompletableFuture<Void> sessionsClosed = new CompletableFuture<>();
   private Cell home; // The cell to ask first about an unknown name.
 
   Engine(Settings settings) {
@@ -151,29 +150,42 @@ final class Engine {
 
   /** Doesn't need the monitor. */
   void close() {
-    Map<CompletableFuture<Void>, Long> closing = new HashMap<>();
+    List<HeldLock> stopping = null;
     synchronized (this) {
-      if (closed) {
-        return;
+      if (!closed) {
+        stopping = locks.stream().filter(HeldLock::hasOtherHolder).toList();
+        closed = true;
+        locks.forEach(lock -> lock.stop("the client was closed"));
       }
-      closed = true;
-      locks.forEach(lock -> lock.stop("the client was closed"));
     }
-    long stopDeadline = Clock.now() + Session.STOP_MS; // As after any other loss.
-    works.forEach((end, thread) -> {
-      if (thread != Thread.currentThread()) {
-        Threads.awaitUninterruptibly(end, stopDeadline);
+    if (stopping != null) {
+      try {
+        long stoppedAt = Clock.now();
+        stopping.forEach(lock -> lock.awaitHolder(stoppedAt));
+        closeSessions();
+      } finally {
+        sessionsClosed.complete(null);
       }
-    });
+      finishClose();
+    } else if (!HeldLock.isThreadArmed()) { // A shutdown hook must not return too early.
+      Threads.awaitUninterruptibly(sessionsClosed, Clock.NEVER);
+    }
+  }
+
+  private void closeSessions() {
+    Map<CompletableFuture<Void>, Long> closing = new HashMap<>();
     synchronized (this) {
       for (Session session : sessions) {
         boolean isUsed = locks.stream().anyMatch(lock -> lock.sessions.contains(session));
         long deadline = !isUsed ? Clock.now() + IDLE_CLOSE_MS
             : Math.min(Clock.after(settings.timeout), Clock.now() + session.leaseMs);
-        closing.put(close(session, deadline), deadline);
+        closing.put(closeSession(session, deadline), deadline);
       }
     }
     closing.forEach(Threads::awaitUninterruptibly);
+  }
+
+  private void finishClose() {
     synchronized (this) {
       stopped = true;
       List.copyOf(links).forEach(Link::end);
@@ -186,7 +198,7 @@ final class Engine {
     joinThreads();
   }
 
-  private CompletableFuture<Void> close(Session session, long deadline) {
+  private CompletableFuture<Void> closeSession(Session session, long deadline) {
     CompletableFuture<Void> ended = new CompletableFuture<>();
     background(() -> {
       try {

@@ -31,6 +31,9 @@ public final class HeldLock implements AutoCloseable {
   private long interruptBy; // Is 0 unless the interrupt is still due.
   private final Object interrupting = new Object();
   private volatile Thread toInterrupt; // The holder, while another thread is to interrupt it.
+  /** Whether returned work was cancelled. Nothing shows when such work ends. */
+  volatile boolean hasCancelledWork;
+  private long delayMs;
   private long handle;
   private long token;
   private String sequencer;
@@ -161,14 +164,49 @@ public final class HeldLock implements AutoCloseable {
       deliverInterrupt();
       Thread.interrupted();
     }
-    if (ARMED.get().stream().anyMatch(other -> other.lossReason != null && !other.released)) {
+    if (hasThreadLostLock()) {
       Thread.currentThread().interrupt();
+    }
+  }
+
+  static boolean isThreadArmed() {
+    return ARMED.get().stream().anyMatch(lock -> !lock.released);
+  }
+
+  static boolean hasThreadLostLock() {
+    return ARMED.get().stream().anyMatch(lock -> lock.lossReason != null && !lock.released);
+  }
+
+  /** Gives the holder as much time to stop as it has after any other loss. */
+  void awaitHolder(long stoppedAt) {
+    boolean interrupted = Thread.interrupted();
+    long deadline = stoppedAt + Session.STOP_MS + delayMs;
+    while ((!released && holder.isAlive() || hasCancelledWork) && Clock.now() < deadline) {
+      try {
+        Thread.sleep(5);
+      } catch (InterruptedException e) {
+        interrupted = true;
+      }
+    }
+    if (interrupted) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /** Whether the holder has handled the loss. It needn't have closed the lock. */
+  private boolean isLossConsumed() {
+    synchronized (engine) {
+      if (lossReason == null || interruptBy != 0) {
+        return false;
+      }
+      deliverInterrupt();
+      return !Thread.currentThread().isInterrupted();
     }
   }
 
   /** Makes a loss interrupt this thread. */
   void arm() {
-    ARMED.get().removeIf(old -> old.released);
+    ARMED.get().removeIf(old -> old.released || old.isLossConsumed());
     ARMED.get().add(this);
     synchronized (engine) {
       holder = Thread.currentThread();
@@ -218,6 +256,7 @@ public final class HeldLock implements AutoCloseable {
       if (handle == 0) {
         handle = ++engine.lastHandle;
         call.params.addProperty("handle", handle);
+        delayMs = Json.number(call.params, "lock_delay_ms");
         engine.locks.add(this);
       }
       if (!call.hasLostAttempt) {
@@ -313,6 +352,10 @@ public final class HeldLock implements AutoCloseable {
     if (!session.partners.isEmpty() && sessions.contains(session) && !top.matches("acl|")) {
       sessions = Session.union(sessions, session.reach());
     }
+  }
+
+  boolean hasOtherHolder() {
+    return held && holder != null && holder != Thread.currentThread();
   }
 
   void lose(String reason) {

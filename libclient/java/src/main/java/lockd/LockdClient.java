@@ -68,7 +68,8 @@ public final class LockdClient implements AutoCloseable {
 
   /**
    * Releases all locks, so stop using them first, and ends the client's threads. Work that other
-   * threads run under {@code withLock()} gets 3 s to stop.
+   * threads run under {@code withLock()} or {@code interruptOnLoss()} gets 3 s to stop, and the
+   * lock-delay besides.
    */
   @Override
   public void close() {

@@ -11,7 +11,6 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CancellationException;
-import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Flow;
@@ -27,19 +26,8 @@ final class LockedWork {
       throws E, InterruptedException {
     T result;
     try {
-      CompletableFuture<Void> end = new CompletableFuture<>();
-      lock.engine.works.put(end, Thread.currentThread());
-      List<Object> parts = new ArrayList<>();
-      try {
-        result = work.run(lock);
-        finish(lock, result, parts);
-      } finally {
-        // Nothing shows when the work of a cancelled future ends, so close() must wait it out.
-        if (!lock.engine.closed || parts.stream().noneMatch(LockedWork::mayStillRun)) {
-          lock.engine.works.remove(end);
-          end.complete(null);
-        }
-      }
+      result = work.run(lock);
+      finish(lock, result);
     } catch (Exception | Error failure) {
       try {
         lock.endBlock();
@@ -96,18 +84,18 @@ final class LockedWork {
   }
 
   /**
-   * An interrupt can't stop the parts, so it ends the wait only if the lock is lost anyway. Even
+   * An interrupt can't stop the parts, so it ends the wait only if a lock is lost anyway. Even
    * cancel() would only hide that a future's work still runs.
    */
-  private static void finish(HeldLock lock, Object result, List<Object> parts)
-      throws InterruptedException {
+  private static void finish(HeldLock lock, Object result) throws InterruptedException {
     Set<Object> seen = Collections.newSetFromMap(new IdentityHashMap<>());
+    List<Object> parts = new ArrayList<>();
     search(result, seen, parts);
     InterruptedException interrupt = null;
     for (int done = 0; done < parts.size();) {
       try {
         // After a loss, a finished future may still contain others that must be cancelled.
-        if (lock.isValid() || isDone(parts.get(done))) {
+        if (lock.isValid() && !HeldLock.hasThreadLostLock() || isDone(parts.get(done))) {
           search(await(parts.get(done)), seen, parts);
         }
         done++;
@@ -115,8 +103,12 @@ final class LockedWork {
         interrupt = e;
       }
     }
-    if (lock.isLost()) {
+    if (lock.isLost() || HeldLock.hasThreadLostLock()) {
       parts.forEach(LockedWork::stop);
+      lock.hasCancelledWork = parts.stream().anyMatch(LockedWork::mayStillRun);
+      if (lock.hasCancelledWork && lock.isValid()) { // Only an outer lock is lost.
+        lock.awaitHolder(Clock.now());
+      }
     }
     if (interrupt != null) {
       throw interrupt;
