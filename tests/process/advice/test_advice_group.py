@@ -183,6 +183,27 @@ def _() -> None:
             group.ctl("group", *verb, principal="carol")
 
 
+@case("a cell whose certificate has expired isn't given up while it runs", seconds=120)
+def _() -> None:
+    with Group("east", "west") as group:
+        group.form()
+        east, west = group.cells.values()
+        replica, ca = west.replicas[0], authority()
+        files = {**replica.config()["tls"], "cert": str(west.folder / "expired.pem")}
+        request, copy = west.folder / "again.csr", ("-copy_extensions", "copy")
+        ca.openssl("x509", "-x509toreq", *copy, "-in", replica.config()["tls"]["cert"],
+                   "-key", files["key"], "-out", request)
+        ca.openssl("x509", "-req", *copy, "-in", request, "-CA", "ca.pem", "-CAkey", "ca.key",
+                   "-days", "0", "-out", files["cert"])
+        replica.terminate()
+        replica.write_config(tls=files)
+        replica.start()
+        wait_for("the expiry", lambda: b"expired" in west.admin(*BRIEFLY, "status").stderr, 20)
+        told(fails(CONFLICT, east.admin("group", "remove", "west", "--lost")),
+             "renew its certificate, or stop it and repeat the command")
+        assert members(group) == ["east", "west"]
+
+
 @case("a move names the real reason why lockctl can't use a running cell", seconds=120)
 def _() -> None:
     with Group("east", "west") as group, Authority() as stranger:

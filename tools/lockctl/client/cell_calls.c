@@ -422,6 +422,11 @@ bool cell_is_refused(const struct cell *c, size_t endpoint)
     return c->targets[endpoint].refused;
 }
 
+bool cell_has_invalid_certificate(const struct cell *c, size_t endpoint)
+{
+    return c->targets[endpoint].fault == TLS_FAULT_CERTIFICATE;
+}
+
 bool cell_was_turned_away(const struct cell *c, size_t endpoint)
 {
     return c->targets[endpoint].turned_away;

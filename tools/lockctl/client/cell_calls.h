@@ -85,6 +85,9 @@ const char *cell_trouble(const struct cell *c, size_t endpoint);
 /* Is the reason one that a retry doesn't remove, such as a certificate? */
 bool cell_is_refused(const struct cell *c, size_t endpoint);
 
+/* Is the reason a certificate from a trusted CA, which has expired or is invalid otherwise? */
+bool cell_has_invalid_certificate(const struct cell *c, size_t endpoint);
+
 /* Is the reason a response, such as "too many connections", which shows that a server runs? */
 bool cell_was_turned_away(const struct cell *c, size_t endpoint);
 

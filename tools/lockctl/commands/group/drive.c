@@ -74,8 +74,16 @@ static enum exit_code send_order(struct drive *d, const struct mover_action *act
     }
     if (action->is_watch) {
         const struct group_report found = {.cell = action->id};
+        bool is_invalid = false;
+        const bool runs = remote_has_master(r, action->id, WATCH_MS, &is_invalid);
+        if (is_invalid && !runs) { /* Its open connections outlast the certificate. */
+            print_error(d->ctl, /* name= */ NULL,
+                        "a replica with an invalid certificate still runs at an address of the "
+                        "cell %.*s; renew its certificate, or stop it and repeat the command",
+                        SHOWN(action->cell));
+            return EXIT_CONFLICT;
+        }
         warn_if_obstructed(d, r, action);
-        const bool runs = remote_has_master(r, action->id, WATCH_MS);
         mover_receive(d->mover, clock_now_ms(), runs ? &found : NULL);
         return EXIT_DONE;
     }

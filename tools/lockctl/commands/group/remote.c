@@ -329,12 +329,14 @@ const char *remote_foreign_endpoint(struct remote *r)
     return foreign;
 }
 
-bool remote_has_master(struct remote *r, uint64_t id, uint64_t wait_ms)
+bool remote_has_master(struct remote *r, uint64_t id, uint64_t wait_ms, bool *ret_is_invalid)
 {
     struct cell_status s;
     bool found = false;
+    *ret_is_invalid = false;
     cell_status_take(r->master.cell, clock_now_ms() + wait_ms, &s);
     for (size_t i = 0; i < s.count && !found; i++) {
+        *ret_is_invalid |= !s.views[i].answered && cell_has_invalid_certificate(r->master.cell, i);
         found = cell_id_of(&s.views[i]) == id && wire_is_master(s.views[i].status);
     }
     cell_status_free(&s);

@@ -54,8 +54,9 @@ enum exit_code remote_describe(struct remote *r, struct remote_facts *ret_facts)
 const char *remote_foreign_endpoint(struct remote *r);
 
 /* Asks all endpoints in parallel for up to `wait_ms`.  Returns true if one of them is the master of
- * the cell `id`, whatever answers at the others. */
-bool remote_has_master(struct remote *r, uint64_t id, uint64_t wait_ms);
+ * the cell `id`, whatever answers at the others.  `ret_is_invalid`: a server there has a certificate
+ * from the group's CA that isn't valid, so it can't be asked. */
+bool remote_has_master(struct remote *r, uint64_t id, uint64_t wait_ms, bool *ret_is_invalid);
 
 /* Sends a request to the cell's master, and retries across a fail-over for up to `wait_ms`, so the
  * request may be executed more than once.  The reply is valid until the next call.  Returns false
