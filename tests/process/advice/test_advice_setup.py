@@ -754,6 +754,22 @@ def _():
         assert ok(site.admin("lockctl get motd")) == "hello"
 
 
+@case("a takeover gives each port of the CA its revocation list, and warns of other files")
+def _():
+    with new_site() as site:
+        configure_by_hand(site, (1,))
+        path = site.folder / "1/lockd.json"
+        config = json.loads(path.read_text())
+
+        def take_over(**files):
+            path.write_text(json.dumps({**config, "tls": {**config["tls"], **files}}))
+            return site.shell("rm -rf a; lockctl setup --existing --ca-from tls 1/lockd.json")
+
+        told(take_over(ca="/etc/other/ca.pem"), "update those files yourself, or give the port")
+        assert b"other TLS files" not in take_over(crl="/etc/other/crl.pem").stderr
+        assert "/etc/other" not in (site.folder / "a/settings.json").read_text()
+
+
 @case("a replica that has missed its restart after a takeover is named until it restarts")
 def _():
     with new_site() as site:

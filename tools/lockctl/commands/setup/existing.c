@@ -117,8 +117,8 @@ static bool add_replica(struct folders *f, const struct original *o)
 
 /* ------------------------------------------------------------------- differences */
 
-/* Replaces the paths in `old`, a value of "peer_tls", by those in `new`.  A port without a
- * revocation list gets one, or else it would ignore revocations. */
+/* Replaces the paths in `old`, a value of "peer_tls", by those in `new`.  A port with that CA
+ * gets the new revocation list, or else it would ignore revocations. */
 static void move_paths(json_t *value, const json_t *old, const json_t *new)
 {
     const char *name = NULL;
@@ -133,8 +133,7 @@ static void move_paths(json_t *value, const json_t *old, const json_t *new)
         }
         move_paths(member, old, new);
     }
-    if (json_equal(json_object_get(value, "ca"), json_object_get(new, "ca")) &&
-        json_object_get(value, "crl") == NULL) {
+    if (json_equal(json_object_get(value, "ca"), json_object_get(new, "ca"))) {
         json_object_set_new(value, "crl", json_string(text_in(new, "crl")));
     }
 }
@@ -159,6 +158,24 @@ static json_t *difference(json_t *from, json_t *to)
         }
     }
     return patch;
+}
+
+/* Whether a port has a certificate or a CA file of its own, besides those in `managed`. */
+static bool has_other_files(json_t *value, const json_t *managed)
+{
+    const char *name = NULL;
+    json_t *member = NULL;
+    size_t i = 0;
+    bool found = false;
+    json_array_foreach(value, i, member) {
+        found = found || has_other_files(member, managed);
+    }
+    json_object_foreach(value, name, member) {
+        const bool is_file = strcmp(name, "ca") == 0 || strcmp(name, "cert") == 0;
+        found = found || has_other_files(member, managed) ||
+                (is_file && !json_equal(member, json_object_get(managed, name)));
+    }
+    return found;
 }
 
 static json_t *own_fields(const struct folders *f, const struct plan_replica *r, json_t *config)
@@ -257,6 +274,13 @@ static enum exit_code fill_plan(struct folders *f, const struct original *all, s
     for (size_t i = 0; good && i < count; i++) {
         json_t *own = own_fields(f, &plan->replicas[i], all[i].config);
         good = (plan->replicas[i].own = own) != NULL;
+        if (has_other_files(all[i].config, json_object_get(all[i].config, "peer_tls"))) {
+            print_error(plan->ctl, "warning",
+                        "%s: a port has other TLS files than \"peer_tls\", so revocations and "
+                        "renewals won't reach it; update those files yourself, or give the port "
+                        "the paths of \"peer_tls\" in this file and start over",
+                        all[i].path);
+        }
     }
     if (!good) {
         print_error(plan->ctl, /* name= */ NULL, "out of memory");
