@@ -243,9 +243,9 @@ static void handle_events(struct watch *w)
 static void on_command_ended(struct watch *w, int status)
 {
     const bool failed = status != 0 && !w->keep_going;
-    if (!failed) {
-        finish_event(w); /* If it failed, the event stays, and --from will repeat it. */
-    } else {
+    if (status == 0 || (w->keep_going && !w->ending)) {
+        finish_event(w); /* Otherwise the event stays, and --from will repeat it. */
+    } else if (failed) {
         w->code = (enum exit_code)status; /* The user's command may return any status. */
     }
     w->over = w->over || failed || w->ending;
