@@ -294,16 +294,16 @@ def _():
 @case("in a shortage, the end of a session doesn't let history grow", seconds=120)
 def _():
     with Cell(count=1) as cell:
-        master = start_with_little_memory(cell)
+        master = start_with_little_memory(cell, 64)
         with master.connect() as holder, master.connect() as user:
             name = "/ls/local/" + "/".join(["n" * 250] * 4)
             holder.call("node.put", name=name, content="", parents=True)
             session = holder.call("session.open", lease_ms=60000)["session"]
-            fill(user, 100_000)
             send_all(holder, "lock.acquire", [
                 {"name": name, "session": session, "request": n, "ack": [max(n - 50, 0)],
                  "handle": n, "mode": "shared"} for n in range(1, 8001)])
-            assert master.status()["locks_held"] > 6000
+            assert master.status()["locks_held"] == 8000
+            fill(user, 100_000)
             before = master.status()["history_bytes"]
             holder.call("session.close", session=session, request=8001)
             assert master.status()["history_bytes"] <= before + 1024 * 1024

@@ -9,7 +9,8 @@ import tarfile
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "released"))
 
-from leftover_sample import MANY, SAMPLES, SETTINGS, Session, hold_back_cleanups, take_locks
+from leftover_sample import (BATCH, MANY, SAMPLES, SETTINGS, Session, hold_back_cleanups,
+                             take_locks)
 from harness import zookeeper as zk
 from harness.cell import SANITIZED, STEADY, Cell
 from harness.rpc import RpcError
@@ -68,7 +69,7 @@ def _():
                 while True:
                     connection.call("session.keepalive", session=holder.key)
                     holder.call_many("lock.acquire", [{**holds, "handle": holder.number + n + 1}
-                                                      for n in range(MANY)])
+                                                      for n in range(5 * BATCH)])
         held = replica.status()["locks_held"]
         assert held > 100000, held
         wait_for("the expiry", lambda: replica.status()["locks_delayed"] == held, 100)
