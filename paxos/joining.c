@@ -20,12 +20,12 @@
  *
  * The latter member is *left behind*, and doesn't know the master.  It can't simply follow unknown
  * replicas, which might be stores that were initialized again.  Instead the master sends the list
- * of members to unresponsive members, once per lease.  Only a replica that has read the log can
- * show a newer list with this cell's id and this member's identity.  The member waits for
- * PATIENCE_LEASES before it adopts the list, because adopting costs a snapshot, and a known member
- * may have the few missing entries.  Reading the log from unknown replicas would copy less, but
- * complicate the rules for who may lead.  The operator needn't replace the member, because it has
- * lost nothing.
+ * of members to unresponsive members, once per lease, and so does a candidate that lacks one vote.
+ * Only a replica that has read the log can show a newer list with this cell's id and this member's
+ * identity.  The member waits for PATIENCE_LEASES before it adopts the list, because adopting costs
+ * a snapshot, and a known member may have the few missing entries.  Reading the log from unknown
+ * replicas would copy less, but complicate the rules for who may lead.  The operator needn't
+ * replace the member, because it has lost nothing.
  */
 #include "paxos/internal.h"
 
@@ -114,6 +114,31 @@ enum paxos_drop on_cell_members(struct paxos *p, const struct paxos_message *m)
 /* How long the replica waits for a known member that can provide the log instead. */
 enum { PATIENCE_LEASES = 4 };
 
+static void send_members(struct paxos *p, uint32_t to)
+{
+    struct paxos_message found = message_to(p, to, PAXOS_MSG_FOUND);
+    found.agreed = true;
+    found.members = &p->hard.members;
+    send_at_once(p, &found);
+}
+
+/* Call after a failed pre-vote.  No master may arise without a voter that is left behind.  The
+ * replicas that have answered have the list, so with that voter a majority has it.  A voter can be
+ * unaware only of members that have joined after it, whose ids are higher. */
+void send_members_to_missing_voter(struct paxos *p)
+{
+    uint32_t have_list = 0;
+    for (uint32_t i = 0; i < member_count(p); i++) {
+        have_list |= p->peer[i].prevoted ? bit(i) : 0;
+    }
+    const uint32_t missing = p->voting & ~responsive_members(p);
+    for (uint32_t i = 0; i < p->self && p->hard.members.number > 1; i++) {
+        if ((missing & bit(i)) != 0 && is_majority(p, have_list | bit(i))) {
+            send_members(p, i);
+        }
+    }
+}
+
 /* Sends the list only when a majority has it on disk.  Otherwise a member that lacks it might
  * need the vote of a replica that has adopted it, and that replica has no log to give. */
 void send_members_to_unresponsive(struct paxos *p)
@@ -133,10 +158,7 @@ void send_members_to_unresponsive(struct paxos *p)
     const uint32_t responsive = responsive_members(p);
     for (uint32_t i = 0; i < member_count(p); i++) {
         if ((responsive & bit(i)) == 0 && p->hard.members.member[i].identity != 0) {
-            struct paxos_message found = message_to(p, i, PAXOS_MSG_FOUND);
-            found.agreed = true;
-            found.members = &p->hard.members;
-            send_at_once(p, &found);
+            send_members(p, i);
         }
     }
 }

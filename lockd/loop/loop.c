@@ -549,11 +549,16 @@ static bool demands_tls(const struct config *config)
     return config->peer_tls.on && tls_only_read(config->data_dir);
 }
 
+static bool has_master(void *context)
+{
+    const struct loop *l = context;
+    return l->master.view.serving || l->master.view.master != 0;
+}
+
 static const char *serving_role(void *context)
 {
     const struct loop *l = context;
-    const bool has_master = l->master.view.serving || l->master.view.master != 0;
-    if (!has_master || lease_in_group(service_state(l->service))) {
+    if (!has_master(context) || lease_in_group(service_state(l->service))) {
         return NULL;
     }
     return l->master.members.count == 1 ? HELLO_ONLY_MEMBER : HELLO_MASTER;
@@ -567,6 +572,7 @@ static bool open_peers(struct loop *l, const struct booted *booted,
                                           .gone = on_peer_gone,
                                           .refuses = on_peer_refuses,
                                           .role = serving_role,
+                                          .has_master = has_master,
                                           .certificates = peer_certificates,
                                           .link = loop_on_link,
                                           .context = l};

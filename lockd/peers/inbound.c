@@ -183,6 +183,11 @@ static size_t process_hello(struct inbound *in)
         is_impostor(in, hello.from)
             ? "the connecting replica's certificate names a different replica; see its \"peer_tls\""
             : in->all->handler.hello(in->all->handler.context, &hello, in->proof);
+    if (refusal != NULL && strcmp(refusal, INBOUND_GUEST) == 0) {
+        in->peer = hello.from;
+        end_older(in->all, in);
+        return size;
+    }
     if (refusal != NULL) {
         const enum trace_level level = level_of(in->all, hello.from, refusal);
         trace_event(level, "peer.hello", trace_number("replica", hello.from),
@@ -502,7 +507,11 @@ static void on_deadline(struct ev_loop *loop, ev_timer *timer, int events)
     (void)loop;
     (void)events;
     struct inbound *in = timer->data;
-    end_inbound(in, TRACE_WARN, "it sent no hello in time");
+    if (in->peer != 0) {
+        end_inbound(in, TRACE_INFO, "it wasn't known as a member when it connected");
+    } else {
+        end_inbound(in, TRACE_WARN, "it sent no hello in time");
+    }
     free_inbound(in);
 }
 

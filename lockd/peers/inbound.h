@@ -35,6 +35,9 @@ enum { INBOUND_SIDE = 'S', INBOUND_SIDE_HEAD = 4 + 1 + 8, INBOUND_SIDE_MAX = 102
 /* How a replica has identified itself. */
 enum inbound_proof { INBOUND_PLAIN, INBOUND_CERTIFICATE, INBOUND_READ_ONLY };
 
+/* A result of `hello` that accepts the connection only for the rest of INBOUND_HELLO_MS. */
+#define INBOUND_GUEST ""
+
 struct inbounds;
 
 struct inbound_handler {

@@ -37,6 +37,12 @@ static const char *on_hello(void *context, const struct hello *hello, enum inbou
     if (p == NULL && hello->from <= all->id_used) {
         return HELLO_REMOVED "; its id is never used again, see `lockctl member replace`";
     }
+    /* This replica may have been left behind, and then only a later member can send it the list of
+     * members; see paxos/joining.c.  Paxos drops a guest's other messages. */
+    if (p == NULL && all->id_max != 0 && hello->from > all->id_max && proof != INBOUND_READ_ONLY &&
+        !all->handler.has_master(all->handler.context)) {
+        return INBOUND_GUEST;
+    }
     if (p == NULL) {
         return HELLO_NO_MEMBER "; add it with `lockctl member add`";
     }
@@ -68,7 +74,9 @@ static void on_message(void *context, uint64_t now_ms, const struct paxos_messag
 static void on_side_message(void *context, paxos_id from, struct bytes message)
 {
     struct peers *all = context;
-    all->handler.side_message(all->handler.context, from, message);
+    if (peer_find(all, from) != NULL) {
+        all->handler.side_message(all->handler.context, from, message);
+    }
 }
 
 static struct tls_context *inbound_certificates(void *context)
@@ -151,6 +159,7 @@ static paxos_id id_used(const struct paxos_members *members)
 
 static void note_members(struct peers *all, const struct paxos_members *members)
 {
+    all->id_max = members->number > 0 ? members->id_max : 0;
     all->id_used = id_used(members);
     for (uint32_t i = 0; i < members->count; i++) {
         struct peer *p = peer_find(all, members->member[i].id);

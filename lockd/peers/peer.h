@@ -62,6 +62,8 @@ struct peers_handler {
      * no group, else NULL.  A group's map admits only one cell of each name. */
     const char *(*role)(void *context);
 
+    bool (*has_master)(void *context);
+
     /* This replica's certificates; borrowed.  Returns NULL if it doesn't use TLS. */
     struct tls_context *(*certificates)(void *context);
 

@@ -65,6 +65,7 @@ struct peers {
     struct resolver *resolver;
     struct inbounds *inbounds;
     struct rng rng;
+    paxos_id id_max;  /* Of the list of members; 0: the cell isn't formed here. */
     paxos_id id_used; /* Non-members with ids up to this were removed; 0: none was. */
     struct peer peer[PEERS_MAX];
 };

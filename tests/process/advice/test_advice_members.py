@@ -4,7 +4,7 @@
 import json
 
 from harness.advice import command, obey, told
-from harness.cell import FIRM, PREVIOUS, Cell
+from harness.cell import FIRM, PREVIOUS, STEADY, Cell
 from harness.outcome import fails, ok
 from harness.tap import case, main, wait_for
 
@@ -45,6 +45,45 @@ def _():
         silent.pause()
         fails(CONFLICT, member(cell, "remove", other.number, endpoints=master.client), "too few")
         ok(master.lockctl("put", "f", "still served"))
+
+
+def grow_without_a_voter(cell):
+    """Returns the two other founders, and the voter that has missed the replicas 4 and 5."""
+    cell.start()
+    cell.wait_settled()
+    *old, absent = cell.replicas
+    lose(cell, absent)
+    cell.master()
+    for number in 4, 5:
+        new = cell.new_replica(number)
+        ok(member(cell, "add", number, new.peer))
+        cell.join(new)
+        wait_for("its vote", lambda: kinds(cell)[number] == "voter", 30)
+    cell.wait_settled()
+    return old, absent
+
+
+@case("a voter that was down while all the others were replaced catches up by itself", seconds=120)
+def _():
+    with Cell(**STEADY) as cell:
+        old, absent = grow_without_a_voter(cell)
+        for replica in old:
+            ok(member(cell, "remove", replica.number))
+            lose(cell, replica)
+        cell.replicas.append(absent)
+        absent.start()
+        wait_for("its return", lambda: cell.admin("health").returncode == 0, 60)
+
+
+@case("a voter that has missed two new members forms a majority with them", seconds=120)
+def _():
+    with Cell(**STEADY) as cell:
+        old, absent = grow_without_a_voter(cell)
+        for replica in old:
+            lose(cell, replica)
+        cell.replicas.append(absent)
+        absent.start()
+        wait_for("a write", lambda: cell.lockctl("put", "f", "served").returncode == 0, 60)
 
 
 @case("a voter joins, and is replaced when its store is lost")
