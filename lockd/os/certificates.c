@@ -197,6 +197,13 @@ static bool is_replica(const char *name)
            strlen(name) < CERTIFICATES_URI_MAX;
 }
 
+bool certificates_admit_to_znodes(const struct tls_stream *stream,
+                                  char ret_error[CERTIFICATES_PROBLEM_MAX])
+{
+    snprintf(ret_error, CERTIFICATES_PROBLEM_MAX, "it has the certificate of a read replica");
+    return !tls_stream_is_read_only(stream, /* ret_uri= */ NULL);
+}
+
 bool certificates_identify(const struct config *config, const struct tls_stream *stream,
                            struct certified *ret_who, char ret_error[CERTIFICATES_PROBLEM_MAX])
 {

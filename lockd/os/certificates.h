@@ -47,6 +47,11 @@ struct certified {
 bool certificates_identify(const struct config *config, const struct tls_stream *stream,
                            struct certified *ret_who, char ret_error[CERTIFICATES_PROBLEM_MAX]);
 
+/* May this certificate use ZooKeeper's port, where every client can write?  False: `ret_error` has
+ * the reason. */
+bool certificates_admit_to_znodes(const struct tls_stream *stream,
+                                  char ret_error[CERTIFICATES_PROBLEM_MAX]);
+
 /* The name that the certificate of a replica must have. */
 void certificates_uri(const char *cell, paxos_id replica, char ret_uri[CERTIFICATES_URI_MAX]);
 

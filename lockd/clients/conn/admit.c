@@ -71,7 +71,8 @@ static bool check_certificate(struct conn *c, uint64_t now_ms, const struct orig
                  vouched == NULL ? "out of memory" : tls_stream_why(vouched));
         return refuse(c, now_ms, origin, vouched == NULL ? WIRE_OVERLOADED : WIRE_DENIED, detail);
     }
-    return c->zookeeper || certificates_identify(config, vouched, ret_who, detail) ||
+    return (c->zookeeper ? certificates_admit_to_znodes(vouched, detail)
+                         : certificates_identify(config, vouched, ret_who, detail)) ||
            refuse(c, now_ms, origin, WIRE_DENIED, detail);
 }
 

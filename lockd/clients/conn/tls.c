@@ -184,10 +184,10 @@ static bool identify(struct conn *c, uint64_t now_ms)
     if (c->port == CONN_PORT_PEERS) {
         return c->state == CONN_OPEN; /* The certificate is a replica's, and not the client's. */
     }
-    if (c->zookeeper) {
+    if (c->zookeeper && certificates_admit_to_znodes(c->tls, error)) {
         return true; /* Its subject becomes an identity, and it gets no principal. */
     }
-    if (!certificates_identify(all->config, c->tls, &who, error)) {
+    if (c->zookeeper || !certificates_identify(all->config, c->tls, &who, error)) {
         conn_log_refusal(c, now_ms, error);
         conn_refuse_all(c, now_ms, WIRE_DENIED, error);
         return false;

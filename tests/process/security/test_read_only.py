@@ -1,17 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """A read replica's key gives access to the cell's data, and no power over the cell."""
 
+import contextlib
 import ctypes
 import socket
 import struct
 
 from harness import protection
+from harness import zookeeper as zk
 from harness.cell import FIRM, LOCKCTL, Cell
 from harness.group import Group
 from harness.outcome import fails, ok
 from harness.programs import run
 from harness.proxy import Proxy
-from harness.rpc import parse_address
+from harness.rpc import Closed, parse_address
 from harness.tap import case, main, wait_for
 
 UNAVAILABLE, DENIED = 69, 77
@@ -50,6 +52,20 @@ def order(files, cell, method="group.query"):
         link.sendall(b'{"jsonrpc":"2.0","id":1,"method":"%s","params":{"content_base64":"%s"}}\n'
                      % (method.encode(), look.encode()))
         return "denied" if b'"denied"' in link.makefile("rb").readline() else None
+
+
+@case("its key can't use ZooKeeper's port, where every client may write")
+def _():
+    with Cell(zookeeper={"tls": True}, **FIRM) as cell:
+        master = cell.start()
+        files = protection.read_only_files(cell.name, 4, master.host)
+        context = protection.authority().context()
+        context.load_cert_chain(files["cert"], files["key"])
+        for replica in master, cell.followers()[0]:
+            with contextlib.suppress(Closed, OSError):
+                zk.Client(replica.zookeeper, context=context).close()
+                raise AssertionError("it has got a session")
+            wait_for("the reason", lambda: "certificate of a read replica" in replica.log())
 
 
 @case("its key can't move a directory or give orders to any cell, as a voter's key can")
