@@ -22,6 +22,7 @@
 #include "lease/znode/znode.h"
 #include "lockd/core/access/first_admin.h"
 #include "lockd/boot/owner.h"
+#include "lockd/boot/rival.h"
 #include "lockd/store/backup.h"
 #include "paxos/base/min_max.h"
 
@@ -445,6 +446,31 @@ static void close_if_empty(struct recovery *recovery, uint64_t wall_ms, struct b
     }
 }
 
+/* The command has asked the addresses in "peers", but the store may know later members. */
+static bool check_later_members(const struct recovery *recovery,
+                                const struct paxos_members *members, char ret_error[BOOT_ERROR_MAX])
+{
+    const struct config *config = recovery->config;
+    const paxos_id last = config->peers_count > 0 ? config->peers[config->peers_count - 1].id : 0;
+    struct config later = *config;
+    later.peers_count = 0;
+    for (uint32_t i = 0; i < members->count && later.peers_count < CONFIG_PEERS_MAX; i++) {
+        if (members->member[i].id > last) {
+            struct config_peer *peer = &later.peers[later.peers_count++];
+            peer->id = members->member[i].id;
+            snprintf(peer->address, sizeof peer->address, "%s", members->member[i].address);
+        }
+    }
+    const struct rival rival = rival_find(&later);
+    if (rival.address != NULL) {
+        snprintf(ret_error, BOOT_ERROR_MAX,
+                 "the member at %s has a master, and a second cell would grant the same locks; "
+                 "nothing was changed.  Start this replica instead",
+                 rival.address);
+    }
+    return rival.address == NULL;
+}
+
 static bool recover(struct recovery *recovery, struct store *store, uint64_t written,
                     uint64_t wall_ms, struct boot_new_cell *ret_cell,
                     char ret_error[BOOT_ERROR_MAX])
@@ -455,6 +481,7 @@ static bool recover(struct recovery *recovery, struct store *store, uint64_t wri
     }
     bool good = load_store(recovery, store, boot, ret_error);
     recovery->wall_ms = recovery->wall_ms == 0 ? written : recovery->wall_ms;
+    good = good && check_later_members(recovery, &boot->hard.members, ret_error);
     good = good && check_clock(recovery, wall_ms, ret_error);
     if (good && lease_position(recovery->state).slot == 0) {
         lease_slot_done(recovery->state, 1, /* commands= */ 0); /* Slot 0 has no rows. */

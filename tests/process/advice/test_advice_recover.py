@@ -116,6 +116,22 @@ def _() -> None:
         add_replica(cell, 4)
 
 
+@case("recover also asks the members that have joined since the configuration was written")
+def _() -> None:
+    with Cell(1, **STEADY) as cell:
+        first = fill(cell)
+        config = first.config_path.read_text()
+        add_replica(cell, 2)
+        add_replica(cell, 3)
+        cell.wait_settled()
+        first.terminate()
+        first.config_path.write_text(config)
+        cell.master()
+        told(first.lockd("recover", "--force"), "Start this replica instead")
+        first.start()
+        check_data(cell)
+
+
 @case("a recovered cell ends if the old majority returns before it has granted a lock")
 def _() -> None:
     with Cell(3, **STEADY) as cell:
