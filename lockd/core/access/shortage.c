@@ -22,7 +22,8 @@ enum {
     OPERATOR_FREE_MIN = 4 * 1024 * 1024, /* With less free memory, no operator writes either. */
     MANY_HOLDINGS = 4096, /* A session with this many locks and handles could fill the disks. */
     CROWD_HOLDINGS = 65536, /* So could all sessions together... */
-    FEW_HOLDINGS = 16,      /* ...unless each has only so many. */
+    FEW_HOLDINGS = 16,      /* ...unless each has only so many... */
+    CROWD_FREE_MIN = 20 << 20, /* ...or none more, below this free space. */
     MANY_ACL_SETS = 4096,
     MANY_RESULTS = 64,    /* Of a session that doesn't acknowledge them. */
     FEW_OTHERS = 4,       /* Operations that may accompany the deletions of a transaction. */
@@ -279,9 +280,10 @@ static bool holds_many(const struct service *s, const struct wire_request *reque
     struct lease_session session;
     const struct lease_counts all = lease_counts(s->state);
     const bool is_crowded = all.held + all.waiting + all.opens >= CROWD_HOLDINGS;
+    const uint64_t few = s->free_disk != 0 && s->free_disk < CROWD_FREE_MIN ? 0 : FEW_HOLDINGS;
     return lease_session_get(s->state, request->session, &session) &&
            (uint64_t)session.held + session.waiting + session.opens >=
-               (is_crowded ? FEW_HOLDINGS : MANY_HOLDINGS);
+               (is_crowded ? few : MANY_HOLDINGS);
 }
 
 bool shortage_refuses(struct service *s, const struct wire_request *request,

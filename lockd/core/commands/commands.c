@@ -33,6 +33,8 @@
 enum {
     REFUSED_CLIENTS_MAX = 4096, /* Size of the table of refused clients. */
     BUSY_COMMANDS = 16,         /* See may_delay(). */
+    SMALL_BYTES = 256,          /* See commands_queue_in_order(). */
+    DISK_SHARE = 32,            /* Likewise. */
     LOW = PAXOS_DISK_LOW | PAXOS_MEMORY_LOW,
 };
 
@@ -63,6 +65,12 @@ static uint64_t parents_bytes(const struct service *s, const struct lease_comman
     enum { DIRECTORY_BYTES = 256 };
     const uint64_t directories = command->parents ? lease_missing_parents(s->state, command->path)
                                                   : lease_further_deletions(s->state, command);
+    struct lease_stat stat;
+    struct bytes content = {.size = 0}; /* A file's row is rewritten as a whole. */
+    if (command->type == LEASE_CMD_SET_ACL &&
+        lease_get(s->state, command->path, &stat, &content) == LEASE_OK) {
+        return content.size;
+    }
     return directories * (DIRECTORY_BYTES + command->path.size);
 }
 
@@ -250,7 +258,11 @@ bool commands_queue_in_order(struct service *s, uint64_t client,
 {
     struct pending pending = {
         .client = client, .since_ms = s->now_ms, .size = (uint32_t)lease_command_size(command)};
-    if (pending.size > s->config.paxos.value_max || !has_room(s, pending.size)) {
+    /* These commands can't be refused once they wait, so they must fit the disk.  The log, its WAL
+     * and the tables each get a copy. */
+    const uint64_t waiting = backlog_bytes(s) + s->commands->queue.bytes.used;
+    if (pending.size > s->config.paxos.value_max || !has_room(s, pending.size) ||
+        (s->free_disk != 0 && pending.size > SMALL_BYTES && waiting > s->free_disk / DISK_SHARE)) {
         return false;
     }
     return backlog_delays(s, &pending, command) ? backlog_add(s, &pending, command)
