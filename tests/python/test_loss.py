@@ -733,8 +733,10 @@ def test_close_lets_a_task_stop_before_the_lock_is_free(endpoints: str) -> None:
 
         task = asyncio.ensure_future(hold())
         await inside.wait()
+        first = asyncio.ensure_future(client.close())
+        await asyncio.sleep(0)
         await client.close()
-        assert steps == ["stopped"]
+        assert steps == ["stopped"] and first.done()
         with pytest.raises(lockd.LockLost, match="closed"):
             await task
 
@@ -761,6 +763,18 @@ def test_close_lets_a_thread_stop_before_the_lock_is_free(endpoints: str, was_lo
         client.close()
         assert steps == ["stopped"]
         assert isinstance(job.exception(), lockd.LockLost)
+
+
+def test_finalizer_on_the_reporting_thread_waits_for_no_cell(endpoints: str, replica: Replica
+                                                             ) -> None:
+    with lockd.connect(endpoints, lease=LONG, timeout=3600) as client:
+        held, link, done = client.lock("loss/garbage").acquire(), client._connected(), []
+        replica.pause()
+        link.call_soon(lambda: done.append(held.release()))
+        try:
+            wait_for("the release to return", lambda: done)
+        finally:
+            replica.resume()
 
 
 @pytest.mark.parametrize("is_released", [False, True])

@@ -206,11 +206,19 @@ class Session:
         """Ends the locks before a close.  Yields the pauses that give their blocks as much time to
         stop as after any other loss."""
         self.end_holders()
-        began = time.monotonic()
-        grants = [each() for each in self.by_token.valuerefs()]  # Also those that were lost before.
-        while grants := [each for each in grants if each is not None and each._is_stopping()
-                         and time.monotonic() - began < self.margin + each._options.lock_delay]:
+        stop, grants = time.monotonic() + self.margin, self._grants()
+        while grants := [each for each in grants if each._is_stopping() and time.monotonic()
+                         < max(stop, each._promised_until) + each._options.lock_delay]:
             yield 0.005
+
+    def owes_a_delay(self) -> bool:
+        """Whether a close would skip the lock-delay of work that hasn't ended in order."""
+        return any(each._is_delaying or (each._options.lock_delay > 0 and each._is_stopping())
+                   for each in self._grants())
+
+    def _grants(self) -> List[Any]:
+        """Also those that are lost."""
+        return [grant for each in self.by_token.valuerefs() if (grant := each()) is not None]
 
 
 def open_session(client: Owned, given: Options, state_note: Any, deadline: Deadline

@@ -17,6 +17,7 @@ import itertools
 import math
 import os
 import sys
+import time
 import weakref
 from typing import (Any, ContextManager, Dict, Generic, Iterator, List, Optional, Protocol,
                     Sequence, Tuple, TypeVar, Union, cast)
@@ -153,6 +154,7 @@ class Grant(Holding, core.Holder):
         self._lock: Optional[acquire.Lock] = lock  # None: given back.
         self._options = lock.options
         self._margin = lock.session.margin
+        self._promised_until = 0.0  # By check().
         self._is_delaying = False  # See _give_up_later().
         self._outer = outer
         self._unreleased = [True]  # The thread that takes this out ends the level.
@@ -188,6 +190,8 @@ class Grant(Holding, core.Holder):
             raise self._loss() if left == 0 else LockLost(
                 f"{self.name}: the lock is certain to be held for {left:.1f} s, not for {seconds} "
                 "s; take shorter steps, or pass a longer lease to connect()")
+        first = self._outer or self
+        first._promised_until = max(first._promised_until, time.monotonic() + seconds)
 
     @property
     def _members(self) -> Sequence[Grant]:

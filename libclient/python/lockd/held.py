@@ -13,7 +13,7 @@ from typing import Callable, Optional, Sequence, Type, TypeVar
 from lockd import acquire, core, waiting
 from lockd.errors import LockLost, Unavailable
 from lockd.grant import Grant, Grants, Holding, current_user
-from lockd.threads import Link
+from lockd.threads import Link, must_not_wait
 from lockd.values import Content, content_of
 
 B = TypeVar("B", bound="Block")
@@ -71,7 +71,10 @@ class Block(Holding):
         release until the timeout."""
         locks, lost = self._leave_all()
         problem = None
-        if locks:
+        if must_not_wait():
+            for lock in locks:
+                acquire.give_up(lock)
+        elif locks:
             try:
                 deadline = core.Deadline(self._link.options.timeout)
                 problem = self._link.run(acquire.release(locks, deadline))

@@ -9,6 +9,7 @@ import functools
 import logging
 import math
 import os
+import threading
 import time
 from typing import (TYPE_CHECKING, Any, Callable, Deque, List, Optional, Sequence, Set, Tuple,
                     TypeVar)
@@ -34,6 +35,12 @@ OPENING = 10.0  # Without a timeout: seconds of one attempt to open a session, s
 
 _LEVELS = {lib.LOCKD_DEBUG: logging.DEBUG, lib.LOCKD_INFO: logging.INFO,
            lib.LOCKD_WARNING: logging.WARNING}
+_attendants: Set[int] = set()  # The system's ids of the threads that report losses.
+
+
+def must_not_wait() -> bool:
+    """Whether the garbage collector runs the caller on a thread that must report losses in time."""
+    return threading.get_native_id() in _attendants
 
 
 class Refusal:
@@ -242,12 +249,20 @@ class Link:
 
     def close(self) -> None:
         """Ends the session, which gives back its locks.  Does nothing in a forked child."""
-        self.begin_close(awaits_blocks=True)()
+        finish = self.begin_close(is_exit=False)
+        if not must_not_wait():
+            finish()
+            return
+        with contextlib.suppress(RuntimeError):  # Without a thread, the session expires.
+            start_thread(finish, "lockd-close")
 
-    def begin_close(self, awaits_blocks: bool = False) -> Callable[[], None]:
+    def begin_close(self, is_exit: bool = True) -> Callable[[], None]:
         """The half of close() that doesn't wait for the cell.  Returns the other half."""
         if self.closed or self.pid != os.getpid():
             return lambda: None
+        if is_exit and self._session is not None and self._session.owes_a_delay():
+            self._session.end_holders()
+            return lambda: None  # The session expires, as after a crash.
         self.closed = True
         self._later = collections.deque(maxlen=0)  # A function there would keep the cell alive.
         self._wake()
@@ -256,7 +271,7 @@ class Link:
         for read in self._reads.copy():
             read.abandon()
         try:
-            for pause in self._session.stop_blocks() if awaits_blocks and self._session else ():
+            for pause in self._session.stop_blocks() if self._session and not is_exit else ():
                 sleep(pause)
         finally:
             deadline = self._closing_deadline()
@@ -370,6 +385,13 @@ class Link:
 
     def _attend(self) -> None:
         """What the thread does."""
+        _attendants.add(threading.get_native_id())
+        try:
+            self._report()
+        finally:
+            _attendants.discard(threading.get_native_id())
+
+    def _report(self) -> None:
         callback = self.options.on_session
         reporter = None if callback is None else Reporter(callback)
         lines = CallQueue("lockd-log")

@@ -49,6 +49,8 @@ class Link:
         self._listeners: Dict[int, Callable[[Any], None]] = {}
         self._session: Optional[Session] = None
         self._opening: Optional[asyncio.Task[None]] = None
+        self._closer: Optional[asyncio.Task[Any]] = None  # It is in close().
+        self._close_ended = asyncio.Event()
         self._timer: Optional[asyncio.TimerHandle] = None
         self._pin: Optional[asyncio.TimerHandle] = None  # Keeps this object while it has locks.
         self._descriptor = lib.lockd_fd(self.client.pointer)
@@ -127,15 +129,21 @@ class Link:
     async def close(self) -> None:
         """Ends the session, which gives back its locks, and all waits."""
         if self.closed:
+            if self._closer not in (None, asyncio.current_task()) and not self.loop.is_closed():
+                await self._close_ended.wait()  # Or asyncio.run() might cancel that task.
             return
-        self.closed = True
+        self.closed, self._closer = True, asyncio.current_task()
         for stream in self.streams:
             stream.close()
         try:
             for pause in self._session.stop_blocks() if self._session else ():
                 await asyncio.sleep(pause)
         finally:
-            await self._end_session()
+            try:
+                await self._end_session()
+            finally:
+                self._closer = None
+                self._close_ended.set()
 
     async def _end_session(self) -> None:
         session = self._session
