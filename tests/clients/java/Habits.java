@@ -189,6 +189,10 @@ final class Habits {
     lock.lost().thenRun(end::join);
     final CompletableFuture<String> told = lock.lost().thenApply(reason -> reason);
     lock.lost().cancel(true);
+    HeldLock woken = client.lock(name + "/2").acquire();
+    CompletableFuture<String> waiting = woken.lost().thenApply(reason -> reason);
+    woken.lost().complete("shutdown");
+    expect(waiting.isDone(), "completing the future doesn't wake its other users");
     try {
       client.withLock(name + "/inner", inner -> {
         Runnable close = () -> new FutureTask<>(inner::close, null).run();

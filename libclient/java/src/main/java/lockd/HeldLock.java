@@ -45,9 +45,21 @@ public final class HeldLock implements AutoCloseable {
     @Override
     public boolean isDone() {
       if (!isValid() && lossReason != null) {
-        complete(lossMessage());
+        end(lossMessage());
       }
       return super.isDone();
+    }
+
+    /** A program may wake all that wait for the loss in this way. */
+    @Override
+    public boolean complete(String value) {
+      boolean isFirst = end(value);
+      Stream.of(losses).forEach(other -> other.end(value));
+      return isFirst;
+    }
+
+    boolean end(String value) {
+      return super.complete(value);
     }
 
     boolean hasEnded() {
@@ -104,7 +116,7 @@ public final class HeldLock implements AutoCloseable {
       }
       Loss loss = new Loss();
       if (lossReason != null) {
-        loss.complete(lossMessage());
+        loss.end(lossMessage());
       } else if (held) {
         engine.reporter.prepare();
         losses = Stream.concat(Stream.of(losses).filter(old -> !old.hasEnded()), Stream.of(loss))
@@ -177,11 +189,18 @@ public final class HeldLock implements AutoCloseable {
     return ARMED.get().stream().anyMatch(lock -> lock.lossReason != null && !lock.released);
   }
 
+  /** Such a thread waits for the shutdown hooks, and never resumes its work. */
+  private static boolean isExiting(Thread thread) {
+    return thread.getState() != Thread.State.RUNNABLE && Stream.of(thread.getStackTrace())
+        .anyMatch(frame -> frame.getClassName().equals("java.lang.Shutdown"));
+  }
+
   /** Gives the holder as much time to stop as it has after any other loss. */
   void awaitHolder(long stoppedAt) {
     boolean interrupted = Thread.interrupted();
     long deadline = stoppedAt + Session.STOP_MS + delayMs;
-    while ((!released && holder.isAlive() || hasCancelledWork) && Clock.now() < deadline) {
+    while ((!released && holder.isAlive() && !isExiting(holder) || hasCancelledWork)
+        && Clock.now() < deadline) {
       try {
         Thread.sleep(5);
       } catch (InterruptedException e) {
@@ -222,9 +241,9 @@ public final class HeldLock implements AutoCloseable {
     String message = lossMessage();
     for (Loss loss : losses) {
       try {
-        callbacks.start(() -> loss.complete(message));
+        callbacks.start(() -> loss.end(message));
       } catch (RuntimeException | Error noThread) {
-        loss.complete(message);
+        loss.end(message);
       }
     }
   }
