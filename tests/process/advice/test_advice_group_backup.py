@@ -184,8 +184,8 @@ def _() -> None:
             proxy.set_number(NUMBER, lambda _: time.monotonic_ns())
             told(attempt, "has begun transactions or moves during the pause")
             proxy.set_error("cell.backup", -32603, "internal", "the store can't be read")
-            said = told(attempt, "didn't begin a snapshot")
-            assert "the store can't be read" in said, said
+            wait_for("the cause", lambda: "the store can't be read" in told(
+                attempt, "didn't begin a snapshot"))
             proxy.method = ""
             saves(group, "again", proxy.options)
 
