@@ -6,6 +6,7 @@ build has a newer level, the cell's level then rises, and the old build refuses 
 The first release has neither TLS nor credentials, so its cells are plain."""
 
 import contextlib
+import json
 import pathlib
 import tempfile
 import threading
@@ -203,11 +204,14 @@ def files(replica):
 
 def check_refusal(replica):
     """The old build must refuse the store with a reason, in each command, and not change it."""
-    before = files(replica)
+    before, config = files(replica), replica.config_path.read_text()
+    alone = {**json.loads(config), "peers": {str(replica.number): replica.peer}}
+    replica.config_path.write_text(json.dumps(alone))  # Or recover would first find the master.
     for words in ((), ("adopt",), ("recover", "--force")):
         done = replica.lockd(*words, binary=PREVIOUS)
         assert done.returncode == 1 and UNKNOWN_FORMAT in done.stderr.decode(), done
         assert files(replica) == before, f"{words} has changed the store"
+    replica.config_path.write_text(config)
 
 
 # ------------------------------------------------------------- the releases
