@@ -114,9 +114,12 @@ def _():
         cell.wait_settled()
         first, second, third = cell.replicas
         status, text = command(first, "recover", "--force")
+        assert status == 1 and "still has a master" in text, text
+        second.kill()
+        third.kill()
+        status, text = command(first, "recover", "--force")
         assert status == 1 and "another process" in text, text
-        for replica in cell.replicas:
-            replica.kill()
+        first.kill()
         third.wipe()
 
         status, text = command(first, "recover")
