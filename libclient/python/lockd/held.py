@@ -118,6 +118,7 @@ class Held(Grant, Block):
 
     lost: threading.Event
     _link: Link
+    _in_block = False  # A close() on another thread may read it during __init__().
 
     def __init__(self, cell: Callable[[], Link], lock: acquire.Lock, outer: Optional[Held]) -> None:
         super().__init__(lock, outer)
@@ -125,7 +126,6 @@ class Held(Grant, Block):
         self._cell = cell  # It must live as long as its locks.
         self._link = cell() if outer is None else outer._link
         self._on_lost: Optional[Callable[[Held], object]] = None
-        self._in_block = False
 
     @property
     def _members(self) -> Sequence[Held]:
