@@ -62,11 +62,11 @@ static void on_tick(struct ev_loop *ev, ev_timer *timer, int events)
         start_search(l->config);
     } else {
         trace_event(TRACE_ERROR, "replica.ended",
-                    trace_text("reason", "another host serves a restored copy of this cell, and "
-                                         "both would grant the same locks"),
+                    trace_text("reason", "another host serves a restored copy of this cell, or the "
+                                         "original, and both would grant the same locks"),
                     trace_text("address", search.rival.address),
-                    trace_text("help", "run only one of the copies; delete the stores of the "
-                                       "others, and add their hosts as new replicas"));
+                    trace_text("help", "run only one of the copies, and prefer the original, which "
+                                       "has the newest data; add the other hosts as new replicas"));
         l->has_rival = true;
         ev_break(ev, EVBREAK_ALL);
     }
