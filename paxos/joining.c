@@ -122,9 +122,9 @@ static void send_members(struct paxos *p, uint32_t to)
     send_at_once(p, &found);
 }
 
-/* Call after a failed pre-vote.  No master may arise without a voter that is left behind.  The
- * replicas that have answered have the list, so with that voter a majority has it.  A voter can be
- * unaware only of members that have joined after it, whose ids are higher. */
+/* Call after a failed pre-vote.  An election may need the vote of a member that is left behind.
+ * The replicas that have answered have the list, so a majority has it once that member adopts it.
+ * Only members with lower ids can be unaware of this one, because they joined earlier. */
 void send_members_to_missing_voter(struct paxos *p)
 {
     uint32_t have_list = 0;

@@ -21,9 +21,9 @@ enum {
     SMALL_LOCAL_MAX = 2 * 1024 * 1024,   /* The same for watches, caches or connections. */
     OPERATOR_FREE_MIN = 4 * 1024 * 1024, /* With less free memory, no operator writes either. */
     MANY_HOLDINGS = 4096, /* A session with this many locks and handles could fill the disks. */
-    CROWD_HOLDINGS = 65536, /* So could all sessions together... */
-    FEW_HOLDINGS = 16,      /* ...unless each has only so many... */
-    CROWD_FREE_MIN = 20 << 20, /* ...or none more, below this free space. */
+    CROWD_HOLDINGS = 65536,    /* A cell with this many locks and handles is crowded. */
+    FEW_HOLDINGS = 16,         /* The limit for each session of a crowded cell. */
+    CROWD_FREE_MIN = 20 << 20, /* With less disk space, a crowded cell grants no more. */
     MANY_ACL_SETS = 4096,
     MANY_RESULTS = 64,    /* Of a session that doesn't acknowledge them. */
     FEW_OTHERS = 4,       /* Operations that may accompany the deletions of a transaction. */

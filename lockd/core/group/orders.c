@@ -18,6 +18,7 @@
 #include "lockd/core/access/operators.h"
 #include "lockd/core/commands/commands.h"
 #include "lockd/core/group/gate.h"
+#include "lockd/core/replica/tables.h"
 #include "lockd/core/requests/reads.h"
 #include "lockd/core/requests/writes.h"
 #include "lockd/core/twophase/hold.h"
@@ -72,14 +73,13 @@ static uint64_t or_unlimited(uint64_t free_bytes)
  * a page of the WAL. */
 static bool may_fill_disk(const struct service *s, struct bytes top)
 {
-    enum { PAGE_BYTES = 4096 };
     struct lease_stat stat;
     struct bytes content;
     const uint64_t free_bytes = or_unlimited(s->free_disk);
     return free_bytes < 2 * lease_counts(s->state).memory_bytes && group_is_sharded(top) &&
            bytes_equal(group_top(top), top) &&
            lease_get(s->state, top, &stat, &content) == LEASE_OK &&
-           lease_group_measure(s->state, top).nodes * PAGE_BYTES > free_bytes - free_bytes / 4;
+           lease_group_measure(s->state, top).nodes * TABLES_PAGE_BYTES > free_bytes / 4 * 3;
 }
 
 /* Proposes GROUP_FREEZE or GROUP_TAKE, in the form that all replicas execute alike. */
@@ -90,7 +90,7 @@ static void request_with_times(struct service *s, const struct wire_request *req
     struct wire_request own = *request;
     if (order.step == GROUP_FREEZE && s->epoch != 0 && may_fill_disk(s, order.name)) {
         reply_to(s, request, SERVICE_LOW_SPACE)->detail =
-            "to move this directory away, the cell may need 4 KiB of disk space for each of its "
+            "to move this directory away, the cell may need 5 KiB of disk space for each of its "
             "nodes; free some, or first move smaller directories";
         return;
     }

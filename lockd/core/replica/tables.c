@@ -227,12 +227,12 @@ uint64_t tables_slot(const struct service *s)
     return s->tables->slot;
 }
 
-/* Each row may take a page of the WAL, and a checkpoint must fit the disk. */
+/* A checkpoint must fit the disk. */
 static uint64_t changed_rows_max(const struct service *s)
 {
-    enum { PAGE_BYTES = 4096, FREE_SHARE = 8 };
+    enum { FREE_SHARE = 8 };
     const uint64_t fitting =
-        s->free_disk == 0 ? UINT64_MAX : s->free_disk / FREE_SHARE / PAGE_BYTES;
+        s->free_disk == 0 ? UINT64_MAX : s->free_disk / FREE_SHARE / TABLES_PAGE_BYTES;
     return min_of(scaled(s, CHANGED_ROWS), max_of(fitting, CHANGED_ROWS_MIN));
 }
 

@@ -7,6 +7,8 @@
 
 #include "lockd/core/base/core.h"
 
+enum { TABLES_PAGE_BYTES = 4096 }; /* A changed row may take a whole page of the WAL. */
+
 /* Call for each applied entry.  A checkpoint with the changed rows will be due within
  * SERVICE_SET_MS. */
 void tables_applied(struct service *s, const struct paxos_value *value);

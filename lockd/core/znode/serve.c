@@ -19,7 +19,7 @@ enum {
     THROTTLES_PER_TIMEOUT = 6,
 };
 
-#define ABOVE_XIDS (UINT64_C(1) << 32) /* The state takes lower ids for acknowledged. */
+#define ABOVE_XIDS (UINT64_C(1) << 32) /* Lower request ids count as acknowledged. */
 
 enum progress { WAITS, QUEUED, ANSWERED };
 
@@ -236,9 +236,9 @@ static bool waits_for_events(struct service *s, struct zk_connection *c, const s
 }
 
 /* A client may send requests behind its handshake, give the connection up, and continue on another
- * one.  If that handshake arrives late, its first xid precedes that of the session's last write.
- * Some clients instead count from 0 or 1 on each connection, as does a new process, which also has
- * no zxid. */
+ * one.  If that handshake arrives late, the first request behind it has a lower xid than the
+ * session's last write.  A low xid proves nothing if the client counts from 0 or 1 on each
+ * connection, or is a new process, which has no zxid. */
 static bool is_abandoned(const struct service *s, struct zk_connection *c, int32_t xid)
 {
     enum { XIDS_BEHIND_MAX = 1 << 16 }; /* Few, because xids wrap around. */
