@@ -251,6 +251,8 @@ def _():
             raise Skip("the disk has more space than can be reserved")
         restart(master, disk_reserve_mib=reserve)
         restart(follower, disk_reserve_mib=reserve)
+        # The cell also refuses writes before the follower is back, but then not for good.
+        wait_for("both disks", lambda: health(cell)().stdout.count(b"that is nearly full") == 2)
         told(health(cell), "has a disk that is nearly full", "too many disks are nearly")
         assert cell.lockctl("put", "g", "x").returncode != 0
         restart(master)
