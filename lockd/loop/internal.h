@@ -139,7 +139,7 @@ struct loop {
     bool client_resumed;  /* A slow client has caught up, so the service may have events for it.
                            */
     unsigned shortages;   /* Bits of enum paxos_shortage, as reported to the service. */
-    uint64_t free_disk;   /* In bytes, as the writer has reported last; 0: it hasn't yet. */
+    uint64_t free_disk;   /* In bytes, as last measured. */
     uint64_t promised_disk; /* See loop_check_space(). */
     struct headroom headroom; /* As of the last check of memory. */
     uint64_t memory_ms;   /* When memory was last checked. */

@@ -655,6 +655,8 @@ static bool open_loop(struct loop *l, const struct booted *booted,
         !open_peers(l, booted, ret_error) || !open_signals(l, ret_error)) {
         return false;
     }
+    l->free_disk = store_free_bytes(booted->store); /* So that no peer counts on a full disk. */
+    loop_check_space(l);
     l->writer = writer_new(booted->store, wake_loop, l);
     if (l->writer == NULL) {
         snprintf(ret_error, CONFIG_ERROR_MAX, "the store's thread can't be started");
