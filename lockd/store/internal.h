@@ -284,14 +284,17 @@ bool wal_read_salt(int fd, uint64_t *ret_salt);
 /* Returns the page that a frame contains; 0: there is no such frame with this salt. */
 uint32_t wal_frame_page(int fd, uint32_t frame, uint64_t salt);
 
-/* Gives the store's folder a synced copy of a file, atomically.  `from` -1: an empty file. */
-bool store_copy_file(const struct store *store, int from, const char *name);
+/* Gives the store's folder a synced copy of up to `size` bytes of a file, atomically.  `from` -1:
+ * an empty file. */
+bool store_copy_file(const struct store *store, int from, uint64_t size, const char *name);
 
 /* Replaces the WAL by a synced copy, or makes an empty one, and syncs the folder.  In wal.c.
  *
  * After a failed sync, the page cache has frames that the disk lacks, and no later sync writes
  * them.  If a checkpoint copied such frames into the file and power failed halfway, the file
  * would have pages that nothing can repair.
+ *
+ * The copy ends after the last commit.  The rest may be a transaction that has filled the disk.
  *
  * SQLite makes a missing WAL itself, but ignores a failed sync of the folder.  After a power
  * cut the WAL could then be gone, and all commits with it. */

@@ -21,6 +21,8 @@
  */
 #include "lockd/store/internal.h"
 
+#include "paxos/base/min_max.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -206,11 +208,11 @@ enum store_rc store_scan_wal(struct store *store, struct wal_scan *ret_scan)
 
 /* -------------------------------------------------------------------- renewal */
 
-static bool copy_all(int from, int to)
+static bool copy_up_to(int from, int to, uint64_t size)
 {
     uint8_t bytes[64 * 1024];
     for (off_t at = 0;;) {
-        const ssize_t count = pread(from, bytes, sizeof(bytes), at);
+        const ssize_t count = pread(from, bytes, min_of(sizeof(bytes), size - (uint64_t)at), at);
         if (count <= 0) {
             return count == 0;
         }
@@ -225,7 +227,7 @@ static bool copy_all(int from, int to)
     }
 }
 
-bool store_copy_file(const struct store *store, int from, const char *name)
+bool store_copy_file(const struct store *store, int from, uint64_t size, const char *name)
 {
     char temporary[64];
     snprintf(temporary, sizeof(temporary), "%s.new", name);
@@ -234,7 +236,7 @@ bool store_copy_file(const struct store *store, int from, const char *name)
     if (to < 0) {
         return false;
     }
-    const bool good = (from < 0 || copy_all(from, to)) && fsync(to) == 0;
+    const bool good = (from < 0 || copy_up_to(from, to, size)) && fsync(to) == 0;
     const int error = errno;
     close(to);
     errno = error;
@@ -244,7 +246,9 @@ bool store_copy_file(const struct store *store, int from, const char *name)
 
 enum store_rc store_renew_wal(struct store *store)
 {
-    const int fd = store_copy_file(store, store->wal_file, STORE_WAL)
+    /* One more frame may fill the last commit's sector. */
+    const uint64_t size = (uint64_t)wal_frame_at(store->wal.frames + 2);
+    const int fd = store_copy_file(store, store->wal_file, size, STORE_WAL)
                        ? open(store->wal_path, O_RDONLY | O_CREAT | O_CLOEXEC, 0600)
                        : -1;
     if (fd < 0) {

@@ -142,7 +142,8 @@ static bool rescue_file(struct store *store)
     wait_for_command(); /* A new file would make an `rm -r` of the folder fail. */
     store->watch.on = false;
     return (!is_deleted(store->wal_file) || store_finish(store) == STORE_OK) &&
-           number_earlier_rescue(store) && store_copy_file(store, store->file, STORE_RESCUED);
+           number_earlier_rescue(store) &&
+           store_copy_file(store, store->file, /* size= */ UINT64_MAX, STORE_RESCUED);
 }
 
 static enum store_rc fail_without_file(struct store *store)

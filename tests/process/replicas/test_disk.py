@@ -250,6 +250,8 @@ def _():
         assert "disk is full" in follower.log(), follower.log()
         follower.start(wait=False)
         assert follower.wait_exit() == 1
+        with open(follower.folder / "store.db-wal", "ab") as wal:  # As after a large checkpoint.
+            wal.truncate(wal.tell() + (32 << 20))
         (follower.folder / "ballast").unlink()
         follower.start()
         cell.wait_caught_up(follower)
