@@ -162,6 +162,9 @@ bool lease_group_would_cancel(const struct lease_state *l, const struct lease_co
 /* Returns the nodes and the serialised size of the top-level directory `name`, which must exist. */
 struct group_size lease_group_measure(const struct lease_state *l, struct bytes name);
 
+/* Returns how many requests wait for locks in that directory. */
+uint64_t lease_group_waiters(const struct lease_state *l, struct bytes name);
+
 enum { LEASE_GROUP_REPORT_MAX = GROUP_MESSAGE_MAX - GROUP_PIECE_MAX };
 
 /* Encodes this cell's answer (a struct group_report) to the LEASE_CMD_GROUP that it has just

@@ -113,6 +113,16 @@ struct group_size lease_group_measure(const struct lease_state *l, struct bytes 
                    surcharge_of(l, /* large= */ true));
 }
 
+uint64_t lease_group_waiters(const struct lease_state *l, struct bytes name)
+{
+    const struct node *top = node_child(l->root, name);
+    uint64_t count = 0;
+    for (const struct node *node = top; node != NULL; node = directory_next(top, node)) {
+        count += node->lock == NULL ? 0 : node->lock->waiting_count;
+    }
+    return count;
+}
+
 /* ----------------------------------------------------------------- holders */
 
 static const struct session *unbound_at(const struct lease_state *l, const struct node *node,

@@ -69,17 +69,30 @@ static uint64_t or_unlimited(uint64_t free_bytes)
     return free_bytes == 0 ? UINT64_MAX : free_bytes;
 }
 
+static bool is_movable(const struct service *s, struct bytes top)
+{
+    struct lease_stat stat;
+    struct bytes content;
+    return group_is_sharded(top) && bytes_equal(group_top(top), top) &&
+           lease_get(s->state, top, &stat, &content) == LEASE_OK;
+}
+
 /* The source deletes the directory in one checkpoint.  If its nodes lie between others, each takes
  * a page of the WAL. */
 static bool may_fill_disk(const struct service *s, struct bytes top)
 {
-    struct lease_stat stat;
-    struct bytes content;
     const uint64_t free_bytes = or_unlimited(s->free_disk);
-    return free_bytes < 2 * lease_counts(s->state).memory_bytes && group_is_sharded(top) &&
-           bytes_equal(group_top(top), top) &&
-           lease_get(s->state, top, &stat, &content) == LEASE_OK &&
+    return free_bytes < 2 * lease_counts(s->state).memory_bytes && is_movable(s, top) &&
            lease_group_measure(s->state, top).nodes * TABLES_PAGE_BYTES > free_bytes / 4 * 3;
+}
+
+/* The source answers all waiters of the directory in one turn. */
+static bool may_fill_memory(const struct service *s, struct bytes top)
+{
+    enum { ANSWER_BYTES = 1536 };
+    const uint64_t fitting = or_unlimited(s->free_memory) / ANSWER_BYTES;
+    return lease_counts(s->state).waiting > fitting && is_movable(s, top) &&
+           lease_group_waiters(s->state, top) > fitting;
 }
 
 /* Proposes GROUP_FREEZE or GROUP_TAKE, in the form that all replicas execute alike. */
@@ -92,6 +105,12 @@ static void request_with_times(struct service *s, const struct wire_request *req
         reply_to(s, request, SERVICE_LOW_SPACE)->detail =
             "to move this directory away, the cell may need 5 KiB of disk space for each of its "
             "nodes; free some, or first move smaller directories";
+        return;
+    }
+    if (order.step == GROUP_FREEZE && s->epoch != 0 && may_fill_memory(s, order.name)) {
+        reply_to(s, request, SERVICE_LOW_MEMORY)->detail =
+            "to move this directory away, the cell needs 1.5 KiB of memory for each request that "
+            "waits for a lock in it; add memory, or repeat the command when fewer are waiting";
         return;
     }
     order.exact_times = s->level >= PAXOS_LEVEL_ACL_COPIES;
