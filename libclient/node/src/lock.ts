@@ -127,8 +127,8 @@ export class Claim implements Held {
   lose(reason: string): void {
     if (this.isHeld) {
       const error = new LockdError("lock_lost", `the lock ${this.name} is lost: ${reason}`);
+      this.forsake(reason); // First, or a listener that calls close() would close the session.
       this.stop(error);
-      this.forsake(reason);
       this.engine.settings.log(error.message);
     }
   }
