@@ -302,6 +302,72 @@ static void a_full_cell_gives_but_takes_nothing(void **state)
     pair_free(&p);
 }
 
+/* Orders east to freeze d, and checks that d is frozen only if the order has succeeded. */
+static enum service_outcome freeze_with(struct pair *p, enum paxos_shortage of, uint64_t free_bytes)
+{
+    announce(p->east, p->west);
+    service_set_free(p->east->replica[0].s, of, free_bytes);
+    const enum service_outcome outcome =
+        outcome_of_order(p->east, OP_GROUP_ORDER, freeze_of(p->west, GROUP_FREEZE_MS_DEFAULT));
+    assert_int_equal(look(p->east).outgoing.phase == GROUP_PENDING, outcome == SERVICE_DONE);
+    return outcome;
+}
+
+static void a_move_needs_memory_for_the_waiters_of_its_directory(void **state)
+{
+    (void)state;
+    enum { ANSWER_BYTES = 1536, SESSIONS = 4, WAITERS = 2 * (SESSIONS - 1) };
+    static const struct {
+        const char *locks[2];
+        uint64_t free_bytes;
+        enum service_outcome outcome;
+    } rows[] = {
+        {{"/ls/g/d", "/ls/g/d/sub/f"}, WAITERS * ANSWER_BYTES - 1, SERVICE_LOW_MEMORY},
+        {{"/ls/g/d", "/ls/g/d/sub/f"}, WAITERS * ANSWER_BYTES, SERVICE_DONE},
+        {{"/ls/g/d/f", "/ls/g/e/f"}, WAITERS / 2 * ANSWER_BYTES - 1, SERVICE_LOW_MEMORY},
+        {{"/ls/g/d/f", "/ls/g/e/f"}, WAITERS / 2 * ANSWER_BYTES, SERVICE_DONE},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        struct pair p = group_start(1);
+        make_directory(p.east, "/ls/g/d/sub");
+        make_directory(p.east, "/ls/g/e");
+        for (uint64_t session = 1; session <= SESSIONS; session++) {
+            open_session(p.east, 0, next_tag(), session);
+            bind_session(p.east, next_tag(), session, p.west, /* partner= */ session);
+            acquire(p.east, 0, next_tag(), session, rows[i].locks[0]);
+            acquire(p.east, 0, next_tag(), session, rows[i].locks[1]);
+        }
+        pass(p.east, SERVICE_PROPOSE_DELAY_MS);
+        assert_int_equal(lease_counts(service_state(p.east->replica[0].s)).waiting, WAITERS);
+        if (freeze_with(&p, PAXOS_MEMORY_LOW, rows[i].free_bytes) != rows[i].outcome) {
+            fail_msg("row %zu", i);
+        }
+        pair_free(&p);
+    }
+}
+
+/* Each node may take a page of the WAL, and these pages may take three quarters of the space. */
+static void a_move_needs_disk_space_for_the_nodes_of_its_directory(void **state)
+{
+    (void)state;
+    enum { NODES = 3, NEEDED_BYTES = NODES * 4096 / 3 * 4, OTHER_NODES = 20 };
+    static const uint8_t content[2000];
+    for (uint64_t free_bytes = NEEDED_BYTES - 1; free_bytes <= NEEDED_BYTES; free_bytes++) {
+        struct pair p = group_start(1);
+        make_directory(p.east, "/ls/g/d/sub");
+        for (unsigned i = 0; i < OTHER_NODES; i++) {
+            char name[16];
+            snprintf(name, sizeof name, "/ls/g/e%u", i);
+            struct wire_request put = about(OP_NODE_PUT, name);
+            put.content = bytes_of(content, sizeof content);
+            assert_int_equal(execute(p.east, &put)->reply.outcome, SERVICE_DONE);
+        }
+        assert_int_equal(freeze_with(&p, PAXOS_DISK_LOW, free_bytes),
+                         free_bytes < NEEDED_BYTES ? SERVICE_LOW_SPACE : SERVICE_DONE);
+        pair_free(&p);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -314,6 +380,8 @@ int main(void)
         cmocka_unit_test(the_master_withdraws),
         cmocka_unit_test(a_silent_mover_ends_a_long_pause),
         cmocka_unit_test(a_full_cell_gives_but_takes_nothing),
+        cmocka_unit_test(a_move_needs_memory_for_the_waiters_of_its_directory),
+        cmocka_unit_test(a_move_needs_disk_space_for_the_nodes_of_its_directory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
