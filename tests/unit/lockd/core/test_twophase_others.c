@@ -343,6 +343,44 @@ static void a_shortage_refuses_new_txns_and_no_commit(void **state)
     }
 }
 
+/* The coordinator stores a session's results, even if the first name is in another cell. */
+static void a_full_coordinator_refuses_to_store_the_results_of_reads(void **state)
+{
+    (void)state;
+    enum { SESSION = 1 };
+    static const struct {
+        unsigned shortage;
+        uint64_t session;
+        const char *home;
+        enum service_outcome outcome;
+        enum lease_rc rc;
+    } rows[] = {
+        {PAXOS_DISK_LOW, SESSION, EAST_FILE, SERVICE_LOW_SPACE, LEASE_OK},
+        {PAXOS_DISK_LOW, SESSION, WEST_FILE, SERVICE_REFUSED, LEASE_MOVED},
+        {PAXOS_DISK_LOW, 0, EAST_FILE, SERVICE_DONE, LEASE_OK},
+        {0, SESSION, EAST_FILE, SERVICE_DONE, LEASE_OK},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        struct scene *s = scene_start(1);
+        open_session(s->east, 0, next_tag(), SESSION);
+        service_set_shortages(s->east->replica[0].s, rows[i].shortage);
+        struct wire_request gets[] = {about(OP_NODE_GET, WEST_FILE), about(OP_NODE_GET, EAST_FILE)};
+        struct wire_request request = request_of(OP_NODE_TXN, next_tag(), rows[i].session);
+        request.request = rows[i].session == 0 ? 0 : 1;
+        request.txn = (struct wire_txn){
+            .then = gets, .then_count = 2, .coordinating_name = word(rows[i].home)};
+        submit(s->east, 0, &request);
+        settle_delayed(s->east);
+        carry_all(s);
+        const struct service_reply *reply = reply_to(s->east, request.caller.tag);
+        if (reply->outcome != rows[i].outcome || reply->rc != rows[i].rc) {
+            fail_msg("row %zu: %s, %s", i, service_outcome_text(reply->outcome),
+                     lease_rc_text(reply->rc));
+        }
+        scene_free(s);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -361,6 +399,7 @@ int main(void)
         cmocka_unit_test(a_freeze_gets_its_turn_for_a_moment),
         cmocka_unit_test(crossing_txns_are_refused_at_once),
         cmocka_unit_test(a_shortage_refuses_new_txns_and_no_commit),
+        cmocka_unit_test(a_full_coordinator_refuses_to_store_the_results_of_reads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
