@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A shortage of memory falls on its cause, and leaves a reserve for small users and operators.
+ * Requests that a shortage of disk space doesn't forbid must not fill the disk.
  */
 #include "tests/unit/lockd/core/requests.h"
 
@@ -230,6 +231,104 @@ static void lock_delays_count_for_the_failed_holder(void **state)
     cell_free(cell);
 }
 
+/* -------------------------------------------------------------------- disks */
+
+/* Returns how many log entries a burst of set_acl requests for a file of this size takes. */
+static uint64_t entries_for_set_acl(uint32_t count, size_t size)
+{
+    struct cell *cell = start(1);
+    assert_true(writes(cell, "ann", "/ls/test/f", size));
+    const uint64_t slot = status_of(cell, master).position.slot;
+    for (uint32_t i = 0; i < count; i++) {
+        struct wire_request request = by("ann", OP_NODE_SET_ACL, /* session= */ 0, "/ls/test/f");
+        request.acl[LEASE_READ] = text("");
+        submit(cell, master, &request);
+    }
+    settle(cell);
+    assert_int_equal(outcome_of(cell, last_tag), SERVICE_DONE);
+    const uint64_t entries = status_of(cell, master).position.slot - slot;
+    cell_free(cell);
+    return entries;
+}
+
+/* A checkpoint rewrites the file's content, and can begin only between two entries. */
+static void set_acl_weighs_as_much_as_its_file(void **state)
+{
+    (void)state;
+    assert_int_equal(entries_for_set_acl(/* count= */ 8, /* size= */ 0), 1);
+    assert_int_equal(entries_for_set_acl(/* count= */ 8, /* size= */ 16000), 4);
+}
+
+/* Like settle(), but drops the rows of checkpoints, because the test's disk has too few. */
+static void settle_without_rows(struct cell *cell)
+{
+    struct replica *r = &cell->replica[master];
+    while (r->more) {
+        turn(cell, master);
+        for (struct write *w = r->writes; w < r->writes + r->writes_count; w++) {
+            while (w->set.rows_count > 0) {
+                free(w->rows[--w->set.rows_count].value);
+            }
+            r->more = true;
+        }
+        sync_disk(cell, master);
+    }
+}
+
+/* Requests `count` shared holds of one lock.  Returns the outcome of the last request. */
+static enum service_outcome hold(struct cell *cell, uint64_t session, uint32_t count)
+{
+    enum { BATCH = 256 };
+    for (uint32_t left = count; left > 0;) {
+        cell->answers_count = 0;
+        for (uint32_t i = 0; i < BATCH && left > 0; i++, left--) {
+            struct wire_request request = by("bob", OP_LOCK_ACQUIRE, session, "/ls/test/lock");
+            request.ack_floor = request.request - 1;
+            submit(cell, master, &request);
+        }
+        settle_without_rows(cell);
+    }
+    return outcome_of(cell, last_tag);
+}
+
+static void set_disk(struct cell *cell, unsigned stage, uint64_t free_bytes)
+{
+    service_set_free(cell->replica[master].s, PAXOS_DISK_LOW, free_bytes);
+    service_set_shortages(cell->replica[master].s, stage);
+    cell->replica[master].more = true;
+    settle_without_rows(cell);
+}
+
+static void a_crowd_of_locks_stops_growing_on_a_nearly_full_disk(void **state)
+{
+    (void)state;
+    enum { LARGE = 1, SMALL, IDLE, CROWD = 65536, FEW = 16, FREE_MIN = 20 * MIB };
+    const unsigned critical = PAXOS_DISK_LOW | PAXOS_DISK_CRITICAL;
+    struct cell *cell = start(1);
+    cell->unchecked = true;
+    assert_true(writes(cell, "bob", "/ls/test/lock", 0));
+    for (uint64_t session = LARGE; session <= IDLE; session++) {
+        assert_true(opens_session(cell, "bob", session));
+    }
+    assert_int_equal(hold(cell, LARGE, CROWD - FEW - 1), SERVICE_DONE);
+
+    /* The last of these holds makes the cell crowded. */
+    set_disk(cell, critical, FREE_MIN - 1);
+    assert_int_equal(hold(cell, SMALL, FEW), SERVICE_DONE);
+    assert_int_equal(hold(cell, SMALL, 1), SERVICE_DONE);
+    assert_int_equal(hold(cell, IDLE, 1), SERVICE_LOW_SPACE);
+
+    set_disk(cell, critical, FREE_MIN);
+    assert_int_equal(hold(cell, IDLE, FEW - 1), SERVICE_DONE);
+    assert_int_equal(hold(cell, IDLE, 1), SERVICE_DONE);
+    assert_int_equal(hold(cell, IDLE, 1), SERVICE_LOW_SPACE);
+    assert_non_null(strstr(detail, "many locks"));
+
+    set_disk(cell, PAXOS_DISK_LOW, 2 * FREE_MIN);
+    assert_int_equal(hold(cell, IDLE, 1), SERVICE_DONE);
+    cell_free(cell);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -238,6 +337,8 @@ int main(void)
         cmocka_unit_test(large_sessions_stop_growing_but_can_release),
         cmocka_unit_test(a_tiny_user_is_not_blamed_for_what_others_take),
         cmocka_unit_test(lock_delays_count_for_the_failed_holder),
+        cmocka_unit_test(set_acl_weighs_as_much_as_its_file),
+        cmocka_unit_test(a_crowd_of_locks_stops_growing_on_a_nearly_full_disk),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
