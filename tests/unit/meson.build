@@ -42,7 +42,8 @@ foreach unit : [
     'twophase_conflicts', 'crowds', 'shortage', 'storm', 'timers', 'txn', 'watch', 'watch_bounds',
     'watch_fanout', 'watch_model', 'wrapped']],
   ['lockd/core', [service_lib, lease_lib, paxos_lib],
-   get_option('zookeeper') ? ['znode_events', 'znode_listing', 'znode_reads'] : []],
+   get_option('zookeeper') ? ['znode_events', 'znode_listing', 'znode_reads', 'znode_writes']
+                           : []],
   ['lockd/steward', [steward_lib, lease_lib, paxos_lib], ['acl_sync']],
   ['lockd/http', shell_lib, ['host']],
   ['lockd/http', page_samples_lib, ['page']],
