@@ -7,6 +7,16 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
+
+static struct statvfs disk;
+
+int fstatvfs(int fd, struct statvfs *fs)
+{
+    (void)fd;
+    *fs = disk;
+    return 0;
+}
 
 static void open_log(struct audit_file *file, const struct folder *f, uint64_t bytes_max)
 {
@@ -177,6 +187,24 @@ static void its_folder_must_be_writable(void **state)
     assert_int_equal(chmod(f->path, 0700), 0);
 }
 
+static void the_last_space_is_left_to_the_store(void **state)
+{
+    const struct folder *f = *state;
+    struct audit_file file;
+    char reason[AUDIT_REASON_MAX] = "";
+    open_log(&file, f, 100);
+    file.free_min = 10 * 512;
+    disk = (struct statvfs){.f_frsize = 512, .f_blocks = 100, .f_bavail = 10};
+    write_log(&file, "1\n");
+    disk.f_bavail--;
+    assert_int_equal(audit_file_write(&file, "2\n", 2, reason), 0);
+    assert_non_null(strstr(reason, "the store needs the space"));
+    disk = (struct statvfs){.f_frsize = 512}; /* ramfs, for example, reports no size. */
+    write_log(&file, "3\n");
+    assert_file(f->log, "1\n3\n");
+    audit_file_close(&file);
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, folder_make, folder_remove)
 
 int main(void)
@@ -185,7 +213,7 @@ int main(void)
         CASE(a_full_file_is_renamed),      CASE(a_renamed_file_is_left_alone),
         CASE(an_emptied_file_has_room),    CASE(an_incomplete_line_is_ended),
         CASE(others_may_not_read_it),      CASE(what_is_no_log_is_refused),
-        CASE(its_folder_must_be_writable),
+        CASE(its_folder_must_be_writable), CASE(the_last_space_is_left_to_the_store),
     };
     return cmocka_run_group_tests_name("file", tests, NULL, NULL);
 }

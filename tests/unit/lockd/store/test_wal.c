@@ -19,12 +19,12 @@ enum { MIB = 1024 * 1024, ENTRY_BYTES = 100000 };
 static struct drive *drive;
 static struct store *store;
 static char dir[SCENE_PATH];
-static uint64_t free_mib;
+static uint64_t size_mib, free_mib;
 
 int fstatvfs(int fd, struct statvfs *fs)
 {
     (void)fd;
-    *fs = (struct statvfs){.f_frsize = MIB, .f_blocks = UINT32_MAX, .f_bavail = free_mib};
+    *fs = (struct statvfs){.f_frsize = MIB, .f_blocks = size_mib, .f_bavail = free_mib};
     return 0;
 }
 
@@ -32,6 +32,7 @@ static int open_store(void **state)
 {
     (void)state;
     char detail[512];
+    size_mib = UINT32_MAX;
     scene_make_dir(dir);
     drive = drive_new(dir);
     assert_int_equal(scene_init(dir, detail, sizeof(detail)), STORE_OK);
@@ -118,6 +119,16 @@ static void a_commit_of_3_mb_takes_few_writes(void **state)
     assert_in_range(drive_calls(drive), 1, 60);
 }
 
+/* ramfs, for example, reports no blocks at all. */
+static void a_file_system_without_a_size_is_not_full(void **state)
+{
+    (void)state;
+    free_mib = 0;
+    assert_int_equal(store_free_bytes(store), 0);
+    size_mib = 0;
+    assert_true(store_free_bytes(store) >= UINT64_C(1) << 40);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_store, remove_store)
 
 int main(void)
@@ -127,6 +138,7 @@ int main(void)
         TEST(the_wal_is_smaller_while_a_snapshot_arrives),
         TEST(the_cache_is_large_only_while_the_store_is_busy),
         TEST(a_commit_of_3_mb_takes_few_writes),
+        TEST(a_file_system_without_a_size_is_not_full),
     };
     drive_register();
     return cmocka_run_group_tests(tests, NULL, NULL);
