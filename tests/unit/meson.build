@@ -104,6 +104,13 @@ test('tools/backup_file',
                 dependencies: [cmocka, sqlite], override_options: 'optimization=0'),
      suite: 'unit', env: test_env, protocol: 'tap', timeout: 120)
 
+test('tools/processes',
+     executable('test_tools_processes', 'tools/test_processes.c',
+                '../../tools/lockctl/commands/hold/processes.c',
+                include_directories: root, dependencies: cmocka,
+                override_options: 'optimization=0'),
+     suite: 'unit', env: test_env, protocol: 'tap', timeout: 120)
+
 # It lets allocations of the engine fail.
 test('libclient/engine/election',
      executable('test_libclient_engine_election', 'libclient/engine/test_election.c',
