@@ -10,6 +10,7 @@ import textwrap
 
 import pytest
 from harness.cell import Cell, Replica
+from harness.holding import claims
 from sessions import sessions, wait_closed
 
 START = """
@@ -143,6 +144,36 @@ def test_worker_that_aborts_keeps_its_lock_closed(cell: Cell, name: str) -> None
     before = sessions(cell)
     run(cell.endpoints, f"os.fork() or (hold(), {ABORTS[name]}); os.wait()")
     assert len(sessions(cell) - before) == 1
+
+
+UNFINISHED = {
+    "running": """
+        def work():
+            with lock:
+                began.set()
+                threading.Event().wait()
+        began = threading.Event()
+        threading.Thread(target=work, daemon=True).start()
+        began.wait()""",
+    "lost": """
+        try:
+            with lock as held:
+                held._lock.session.margin = 3600  # The lock is lost, but its session survives.
+                held._link._wake()
+                told.wait()
+        except lockd.LockLost:
+            pass""",
+}
+
+
+@pytest.mark.parametrize("name", UNFINISHED)
+def test_exit_skips_no_lock_delay(cell: Cell, name: str) -> None:
+    """The block hasn't ended in order, so the session must expire, as after a crash."""
+    run(cell.endpoints, f"""
+        told = threading.Event()
+        lock = cell.lock("exit/{name}", lock_delay=60, on_lost=lambda _: told.set())
+        """ + UNFINISHED[name])
+    assert claims(cell, f"exit/{name}"), "the lock is free"
 
 
 def test_lost_is_set_before_the_lock_goes(cell: Cell) -> None:
