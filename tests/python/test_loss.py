@@ -765,6 +765,26 @@ def test_close_lets_a_thread_stop_before_the_lock_is_free(endpoints: str, was_lo
         assert isinstance(job.exception(), lockd.LockLost)
 
 
+def test_close_keeps_what_check_has_promised_to_a_thread(endpoints: str) -> None:
+    client, inside, steps = lockd.connect(endpoints, lease=LONG), threading.Event(), []
+
+    def hold() -> None:
+        with client.lock("loss/promised") as held:
+            held._lock.session.margin = 0.01  # So that only the promise delays the close.
+            held.check(LONG / 3)
+            inside.set()
+            held.lost.wait()
+            time.sleep(0.5)
+            steps.append("stopped")
+
+    with ThreadPoolExecutor() as pool:
+        job = pool.submit(hold)
+        inside.wait()
+        client.close()
+        assert steps == ["stopped"]
+        assert isinstance(job.exception(), lockd.LockLost)
+
+
 def test_finalizer_on_the_reporting_thread_waits_for_no_cell(endpoints: str, replica: Replica
                                                              ) -> None:
     with lockd.connect(endpoints, lease=LONG, timeout=3600) as client:
