@@ -341,6 +341,22 @@ def _():
             assert kinds == ["created", "written"], "the resumed watch must repeat the failed event"
 
 
+@case("with --keep-going, a resumed watch repeats the event whose command was interrupted")
+def _():
+    with shared_cell(**STEADY) as cell:
+        with Watch(cell, "--keep-going", "interrupted", "--",
+                   "sh", "-c", "echo began; exec sleep 600") as watch:
+            watch.wait_set()
+            ok(cell.lockctl("put", "interrupted", "1"))
+            assert watch.lines.get(timeout=20 * PATIENCE) == "began\n"
+            watch.end(0, signal.SIGTERM)
+        revision = re.search(r"to continue, use watch --from (\d+)", watch.stderr)[1]
+        ok(cell.lockctl("put", "interrupted", "2"))
+        with Watch(cell, "--from", revision, "--count", "1", "interrupted") as again:
+            kinds = [json.loads(line)["kind"] for line in again.end(0)]
+            assert kinds == ["created"], kinds
+
+
 @case("exit status 64 for usage, 69 without a cell; a missing node can be watched")
 def _():
     with shared_cell(**STEADY) as cell:
