@@ -21,6 +21,7 @@ import lockd.LockRequest;
 import lockd.LockdClient;
 import lockd.LockdException;
 import lockd.Mirror;
+import lockd.Settings;
 import lockd.Watch;
 import lockd.WriteOption;
 
@@ -45,6 +46,8 @@ final class Habits {
       case "reused" -> reused();
       case "unfinished" -> unfinished();
       case "nested" -> nested();
+      case "outer_loss" -> outerLoss();
+      case "handled_loss" -> handledLoss();
       case "callbacks" -> callbacks();
       case "no_threads" -> noThreads();
       case "no_memory" -> noMemory();
@@ -179,6 +182,47 @@ final class Habits {
       expect(e.is("lock_lost") && !Thread.interrupted(), "the interrupt outlasts the lock");
       expect(job.isCancelled(), "the returned future still runs");
       expect(innerJob.isCancelled(), "the future in a finished future still runs");
+    }
+  }
+
+  /** Closing this client makes its locks get lost at a chosen moment. */
+  private static LockdClient secondClient() throws InterruptedException {
+    Duration minute = Duration.ofMinutes(1);
+    return LockdClient.connect(new Settings().lease(minute).timeout(minute));
+  }
+
+  /** The inner lock has a session of its own, so it stays valid. */
+  private void outerLoss() throws Exception {
+    LockdClient other = secondClient();
+    Thread closer = new Thread(other::close);
+    CompletableFuture<Void> job = new CompletableFuture<>();
+    try {
+      other.withLock(name + "/outer", outer -> client.withLock(name + "/inner", inner -> {
+        closer.start();
+        return job.completeOnTimeout(null, 1, TimeUnit.MINUTES);
+      }));
+      faults.add("the outer loss wasn't reported");
+    } catch (LockdException e) {
+      expect(e.is("lock_lost"), e.toString());
+      expect(job.isCancelled(), "the returned future has continued without the outer lock");
+    }
+    closer.join();
+  }
+
+  /** The program never closes the first lock, which ends with its client. */
+  private void handledLoss() throws Exception {
+    try (LockdClient other = secondClient()) {
+      other.lock(name + "/first").interruptOnLoss().acquire();
+    }
+    expect(Thread.interrupted(), "the first loss hasn't interrupted the holder");
+    HeldLock second = client.lock(name + "/second").interruptOnLoss().acquire();
+    client.close();
+    try {
+      second.close();
+      faults.add("the second loss wasn't reported");
+    } catch (LockdException e) {
+      expect(e.is("lock_lost"), e.toString());
+      expect(!Thread.interrupted(), "the first loss has interrupted the thread again");
     }
   }
 

@@ -111,6 +111,11 @@ habit_with_loss("a callback that fails or blocks hides no other loss", "callback
 habit_with_loss("an inner lock doesn't swallow the loss of an outer one", "nested", {
     "C": "a loss is a state that the program reads, which nothing resets",
     "lockctl": "each lockctl stops its own command, with all that the command has started"})
+habit("the loss of an outer lock cancels the work that an inner block has returned", "outer_loss", {
+    "C Go": "they have no call that runs a block", "Python": "it refuses unfinished work",
+    "Node": "the work itself listens to each lock's signal", "lockctl": ONE_COMMAND})
+habit("a loss that the program has handled doesn't interrupt it again", "handled_loss", {
+    "C Python Go Node": "no thread is interrupted", "lockctl": ONE_COMMAND})
 
 
 @scenario("a long lease ends early enough for a clock that is slewed by a tenth", {
