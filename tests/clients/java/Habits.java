@@ -53,6 +53,7 @@ final class Habits {
       case "no_memory" -> noMemory();
       case "interrupts" -> interrupts();
       case "close" -> close();
+      case "close_with_delay" -> closeWithDelay();
       case "slow_stop" -> slowStop();
       case "iterator" -> iterator();
       default -> throw new IllegalArgumentException(kind);
@@ -343,6 +344,25 @@ final class Habits {
     client.close();
     expect(stopped.getCount() == 0, "the lock was released before its work had stopped");
     threads().forEach(thread -> faults.add(thread + " still runs"));
+  }
+
+  private void closeWithDelay() throws Exception {
+    CountDownLatch begun = new CountDownLatch(1);
+    CountDownLatch stopped = new CountDownLatch(1);
+    new Thread(new FutureTask<>(() -> client.lock(name).lockDelay(Duration.ofMinutes(1))
+        .withLock(lock -> {
+          begun.countDown();
+          try {
+            Thread.sleep(60_000);
+          } catch (InterruptedException loss) {
+            Thread.sleep(4000); // Without a lock-delay, close() waits for 3 s.
+            stopped.countDown();
+          }
+          return null;
+        }))).start();
+    begun.await();
+    client.close();
+    expect(stopped.getCount() == 0, "the lock was released within its lock-delay");
   }
 
   /** An interrupt of a thread that uses a FileChannel waits for the disk. */

@@ -164,6 +164,18 @@ module.exports = {
       : ["a call or the registration hasn't ended"];
   },
 
+  async *close_with_delay(cell, name) {
+    let step;
+    await new Promise((begun, failed) => cell.withLock(name, async ({ signal }) => {
+      begun();
+      await once(signal, "abort");
+      await sleep(4000); // Without a lock-delay, close() waits for 3 s.
+      step = "finished";
+    }, { lockDelayMs: 60_000 }).catch(failed));
+    await cell.close();
+    yield* step === "finished" ? [] : ["the lock was released within its lock-delay"];
+  },
+
   async *iterator(cell, name) {
     const stream = Readable.from(await cell.watch(name)).resume();
     const mirror = await cell.mirror(name);

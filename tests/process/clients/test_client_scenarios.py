@@ -130,6 +130,9 @@ def _(t):
 
 
 habit("after its close, nothing of a client runs", "close", {"lockctl": ONE_COMMAND})
+habit("close() gives running work its lock-delay to stop", "close_with_delay", {
+    "C Go": "they have no call that runs a block", "Python": "see tests/python/test_loss.py",
+    "lockctl": ONE_COMMAND})
 
 # ------------------------------------------------------------------------- Misuse is loud.
 
