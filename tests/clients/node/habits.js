@@ -3,6 +3,7 @@
 "use strict";
 
 const { once } = require("node:events");
+const { performance } = require("node:perf_hooks");
 const { Readable } = require("node:stream");
 const { setImmediate: breathe, setTimeout: sleep } = require("node:timers/promises");
 const { connect } = require("lockd");
@@ -174,6 +175,18 @@ module.exports = {
     }, { lockDelayMs: 60_000 }).catch(failed));
     await cell.close();
     yield* step === "finished" ? [] : ["the lock was released within its lock-delay"];
+  },
+
+  async *close_on_loss(cell, name) {
+    const held = await cell.lock(name, { lockDelayMs: 60_000 });
+    let closing;
+    held.signal.addEventListener("abort", () => (closing = cell.close()));
+    // As after a blocked event loop, `valid` finds the loss before any timer does.  Only the
+    // client's clock jumps, so the cell still has the session.
+    const now = performance.now.bind(performance);
+    performance.now = () => now() + 3_600_000;
+    yield* !held.valid && closing !== undefined ? [] : ["the loss wasn't reported"];
+    await closing;
   },
 
   async *iterator(cell, name) {

@@ -16,6 +16,7 @@ import time
 
 from harness import protection
 from harness.drivers import SHORT_TIMEOUT_MS, Failed
+from harness.holding import claims
 from harness.networks import NameServer
 from harness.tap import PATIENCE, Threads, main, wait_for
 from harness.trials import scenario
@@ -133,6 +134,15 @@ habit("after its close, nothing of a client runs", "close", {"lockctl": ONE_COMM
 habit("close() gives running work its lock-delay to stop", "close_with_delay", {
     "C Go": "they have no call that runs a block", "Python": "see tests/python/test_loss.py",
     "lockctl": ONE_COMMAND})
+
+
+@scenario("a listener that closes the client at a loss doesn't skip the lock-delay", {
+    "C Python Go Java": "only Node runs listeners within the call that finds the loss",
+    "lockctl": ONE_COMMAND})
+def _(t):
+    has_habit(t, t.connect(60000), "close_on_loss")
+    assert claims(t.cell, t.name), "the lock is free"
+
 
 # ------------------------------------------------------------------------- Misuse is loud.
 
