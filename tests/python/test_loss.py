@@ -814,6 +814,15 @@ def test_lost_lock_keeps_its_lock_delay(endpoints: str, outage: Any, is_released
             other.lock(f"loss/delayed-{is_released}", timeout=0.2).acquire()
 
 
+def test_block_that_ends_before_the_report_keeps_its_lock_delay(endpoints: str) -> None:
+    with lockd.connect(endpoints, lease=LONG) as client, lockd.connect(endpoints) as other:
+        with pytest.raises(lockd.LockLost), client.lock("loss/unreported", lock_delay=60) as held:
+            held._lock.session.end_holders()  # The first half of a loss.
+        client.put("loss/after-unreported", "")  # A release would have come first.
+        with pytest.raises(lockd.NotAcquired):
+            other.lock("loss/unreported", timeout=0).acquire()
+
+
 @pytest.mark.parametrize("has_session", [False, True])
 def test_close_ends_the_endless_calls_of_threads(cell: Cell, replica: Replica, has_session: bool,
                                                  monkeypatch: pytest.MonkeyPatch) -> None:

@@ -155,7 +155,7 @@ class Grant(Holding, core.Holder):
         self._options = lock.options
         self._margin = lock.session.margin
         self._promised_until = 0.0  # By check().
-        self._is_delaying = False  # See _give_up_later().
+        self._is_delaying: Optional[bool] = None  # See _give_up_later(); None: it hasn't run.
         self._outer = outer
         self._unreleased = [True]  # The thread that takes this out ends the level.
         # An item for each level that hasn't ended.  All levels share the list.
@@ -279,6 +279,8 @@ class Grant(Holding, core.Holder):
         if self is not first:
             self._give_up()
         if lost or first._deleted:
+            if first._is_delaying is None and not first._deleted:  # The report follows `lost`.
+                first._is_delaying = first._options.lock_delay > 0
             if not self._levels and (first._deleted or not first._is_delaying):
                 first._give_up()
             if first._deleted and self._pid == os.getpid():
