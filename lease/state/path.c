@@ -45,6 +45,16 @@ static size_t character_size(const uint8_t *at, size_t left)
     return size;
 }
 
+/* Is it printable ASCII without a slash?  Most names are, and this loop has no branches. */
+static bool is_plain(struct bytes name)
+{
+    unsigned plain = 1;
+    for (size_t at = 0; at < name.size; at++) {
+        plain &= (unsigned)in_range(name.data[at], ' ', '~') & (name.data[at] != '/');
+    }
+    return plain != 0;
+}
+
 bool path_component_valid(struct bytes name)
 {
     if (name.size == 0 || name.size > LEASE_COMPONENT_MAX) {
@@ -53,7 +63,7 @@ bool path_component_valid(struct bytes name)
     if (name.data[0] == '.' && (name.size == 1 || (name.size == 2 && name.data[1] == '.'))) {
         return false;
     }
-    for (size_t at = 0; at < name.size;) {
+    for (size_t at = is_plain(name) ? name.size : 0; at < name.size;) {
         const size_t size = character_size(name.data + at, name.size - at);
         if (size == 0 || name.data[at] == '/') {
             return false;

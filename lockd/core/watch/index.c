@@ -293,7 +293,7 @@ void change_match(struct service *s, struct change *change)
             match_scope(s, change, path, hash, WIRE_SCOPE_CHILDREN, own | child);
         }
         match_scope(s, change, path, hash, WIRE_SCOPE_SUBTREE, own | child);
-        s->watches->steps += !is_parent;
+        s->watches->steps += !is_parent + path.size / STEP_HASHED_BYTES;
     }
 }
 

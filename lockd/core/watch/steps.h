@@ -13,6 +13,7 @@ enum {
     STEP_BYTES = 256, /* ...and one more for this many bytes of its name and contents. */
     STEPS_SEND = 32,  /* A client's first event of a turn, which costs a system call. */
     STEPS_SEEK = 64,  /* To find a revision in the history. */
+    STEP_HASHED_BYTES = 64, /* A lookup takes one more for this many bytes of the name. */
 
     /* The budgets of the stages of a turn.  A walk may use as much again to evict watchers. */
     STEPS_LIVE = 64 * 1024,

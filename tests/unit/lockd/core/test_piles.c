@@ -215,6 +215,25 @@ static void test_mix(void **state)
     play(orders, count);
 }
 
+static struct pile_order order_of(const char *name, uint32_t percent)
+{
+    uint32_t kind = 0;
+    while (strcmp(piles_kind_name(kind), name) != 0) {
+        assert_true(++kind < piles_kinds());
+    }
+    return (struct pile_order){kind, percent};
+}
+
+/* Watches and caches look up each directory above a change. */
+static void test_long_paths(void **state)
+{
+    (void)state;
+    const struct pile_order deep = order_of("deep ephemeral locks with a lock-delay", 100);
+    play((struct pile_order[]){order_of("watchers that lose their right", 46), deep}, 2);
+    play((struct pile_order[]){order_of("cached names in a directory that gets an ACL", 6), deep},
+         2);
+}
+
 int main(int argc, char **argv)
 {
     static uint32_t numbers[CASES_MAX];
@@ -222,7 +241,7 @@ int main(int argc, char **argv)
     struct CMUnitTest tests[CASES_MAX];
     const uint32_t first_seed = argc > 2 ? (uint32_t)strtoul(argv[2], NULL, 10) : 1;
     uint32_t count = 0;
-    assert_true(piles_kinds() + MIXES <= CASES_MAX);
+    assert_true(piles_kinds() + MIXES < CASES_MAX);
     for (; count < piles_kinds(); count++) {
         numbers[count] = count;
         tests[count] = (struct CMUnitTest){.name = piles_kind_name(count),
@@ -235,6 +254,7 @@ int main(int argc, char **argv)
         tests[count] = (struct CMUnitTest){
             .name = mixes[i], .test_func = test_mix, .initial_state = &numbers[count]};
     }
+    tests[count++] = (struct CMUnitTest){.name = "long paths", .test_func = test_long_paths};
     if (argc > 1) {
         cmocka_set_test_filter(argv[1]);
     }
