@@ -43,6 +43,16 @@ def read_cell(cell: Cell) -> dict[str, Any]:
     return {"reservations": reservations, "decisions": twophase.count(cell, "decisions")}
 
 
+def restart_alone(cell: Cell) -> None:
+    """From format level 14 on, a cell that reaches no other serves only once it is confirmed."""
+    def serves() -> bool:
+        cell.admin("group", "confirm")
+        return bool(cell.replicas[0].status()["serving"])
+
+    cell.replicas[0].start()
+    wait_for("the cell to serve", serves, 60, 0.2)
+
+
 def make(release: str) -> bool:
     """False: the coordinator has given up the second transaction too soon."""
     with Group(*CELLS, plain=True) as group:
@@ -73,7 +83,7 @@ def make(release: str) -> bool:
         north.replicas[0].resume()
         wait_for("north's reservation", lambda: twophase.count(north, "reservations"))
         keep(north)
-        west.restart_killed()
+        restart_alone(west)
         keep(west)
         if not all(cell["reservations"] for cell in cells.values()):
             return False

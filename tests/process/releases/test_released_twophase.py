@@ -59,7 +59,7 @@ def check_stores(archive: pathlib.Path) -> None:
         for cell in group.cells.values():
             ok(cell.replicas[0].lockd("adopt"))
         for name in ("west", "north"):  # Without the coordinator, they keep their reservations.
-            group[name].restart_killed()
+            twophase_sample.restart_alone(group[name])
             found = twophase_sample.read_cell(group[name])
             assert is_part_of(answers["cells"][name], found), found
         group.restart_killed()
