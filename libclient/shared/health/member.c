@@ -110,6 +110,12 @@ bool health_add_reservation(struct health *h, const struct wire_status *master)
     return true;
 }
 
+static void add_reason(struct health *h, const struct wire_group_link *link)
+{
+    health_add(h, 0, "%.*s", health_width(link->reason),
+               link->reason.size > 0 ? link->reason.chars : "");
+}
+
 void health_add_link(struct health *h, const struct wire_status *master,
                      const struct wire_group_link *link)
 {
@@ -119,8 +125,7 @@ void health_add_link(struct health *h, const struct wire_status *master,
             return;
         }
     }
-    health_add(h, 0, "%.*s", health_width(link->reason),
-               link->reason.size > 0 ? link->reason.chars : "");
+    add_reason(h, link);
 }
 
 void health_add_unlinked(struct health *h)
@@ -150,7 +155,7 @@ void health_judge_waiting(struct health *h, const struct wire_status *master)
                  master->group.chars);
     for (uint32_t i = 0; i < master->group_links_count; i++) {
         if (!health_link_works(&master->group_links[i])) {
-            health_add_link(h, master, &master->group_links[i]);
+            add_reason(h, &master->group_links[i]); /* This verdict lists no warnings. */
         }
     }
     health_add_command(h,
