@@ -116,7 +116,9 @@ size_t conn_handle_packets(struct conn *c, uint64_t now_ms, const char *data, si
             break;
         } else if (c->use == CONN_UNASKED) {
             conn_mark_requested(c);
-            (void)conn_forward_begin(c, /* is_link= */ false, now_ms);
+            if (conn_forward_begin(c, /* is_link= */ false, now_ms) != NULL) {
+                forward_hold_briefly(&c->forward->rule, now_ms);
+            }
         } else if (read_raw(&r, length) != NULL) {
             pass_on(c, now_ms, c->packets == 0 ? CONN_HELLO : CONN_REQUEST,
                     bytes_of(data + done + ZK_LENGTH_SIZE, length));

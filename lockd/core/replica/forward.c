@@ -55,6 +55,12 @@ void forward_begin(struct forward *f, const struct forward_view *view, bool is_l
         .state = FORWARD_HELD, .is_link = is_link, .until_ms = now_ms + hold_ms(view)};
 }
 
+void forward_hold_briefly(struct forward *f, uint64_t now_ms)
+{
+    assert(f->state == FORWARD_HELD);
+    f->until_ms = now_ms + (uint64_t)FORWARD_LEASE_MS_MIN * FORWARD_HOLD_LEASES;
+}
+
 void forward_link_accepted(struct forward *f)
 {
     assert(f->state == FORWARD_DIALING);

@@ -86,6 +86,10 @@ bool forward_view_update(struct forward_view *view, const struct paxos_status *s
 void forward_begin(struct forward *f, const struct forward_view *view, bool is_link,
                    uint64_t now_ms);
 
+/* Holds a new connection no longer than with the shortest master lease.  A client of ZooKeeper
+ * may wait at one server until its session has expired, even if the others have a master. */
+void forward_hold_briefly(struct forward *f, uint64_t now_ms);
+
 /* What became of the link in state DIALING.  A link that was lost may succeed next time; one that
  * the master has refused won't.  If a link ends in a later state, close the connection. */
 void forward_link_accepted(struct forward *f);

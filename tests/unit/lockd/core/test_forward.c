@@ -149,6 +149,8 @@ static void the_hold_scales_with_the_lease_within_limits(void **state)
         (void)update(&view, &(struct step){.master = 0}, rows[i][0]);
         forward_begin(&f, &view, /* is_link= */ false, /* now_ms= */ 0);
         assert_int_equal(forward_wake_ms(&f, &view), rows[i][1]);
+        forward_hold_briefly(&f, /* now_ms= */ 0);
+        assert_int_equal(forward_wake_ms(&f, &view), 2000);
     }
 }
 
