@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * test_cached.c -- cached reads through the public API: from many threads, in callbacks, in a
- * client driven by hand, and after a fork.  Also local sockets and the log callback.
+ * test_cached.c -- cached reads through the public API: from many threads, in callbacks, and in a
+ * client driven by hand.  Also local sockets and the log callback.
  */
 #include "tests/unit/libclient/driver/server.h"
 
@@ -256,35 +256,6 @@ static void test_many_threads(void **state)
     }
 }
 
-static void test_fork(void **state)
-{
-    (void)state;
-    struct server s;
-    struct lockd_answer *answer = NULL;
-    server_start(&s);
-    struct lockd_client *client = client_of(&s, "127.0.0.1");
-    assert_int_equal(lockd_client_start(client), LOCKD_OK);
-    struct lockd_session *session = open_caching(client);
-    const struct lockd_read_options options = {.size = sizeof options, .session = session};
-    assert_int_equal(lockd_get(client, F, &options, 5000, NULL), LOCKD_OK);
-    assert_int_equal(lockd_get(client, F, &options, 5000, &answer), LOCKD_OK);
-    const pid_t child = fork();
-    if (child == 0) {
-        lockd_client_abandon(client);
-        const bool same = strcmp(answer->content, "hello") == 0;
-        lockd_answer_free(answer);
-        _exit(same ? 0 : 1);
-    }
-    int status = -1;
-    assert_int_equal(waitpid(child, &status, 0), child);
-    assert_int_equal(status, 0);
-    assert_string_equal(answer->content, "hello");
-    lockd_answer_free(answer);
-    assert_int_equal(lockd_get(client, F, &options, 5000, NULL), LOCKD_OK);
-    lockd_client_free(client);
-    server_stop(&s);
-}
-
 /* --------------------------------------------------------------- local sockets */
 
 static void test_local_socket(void **state)
@@ -374,7 +345,6 @@ int main(void)
         cmocka_unit_test(test_cache_lease_expires),
         cmocka_unit_test(test_by_hand),
         cmocka_unit_test(test_many_threads),
-        cmocka_unit_test(test_fork),
         cmocka_unit_test(test_local_socket),
         cmocka_unit_test(test_log),
     };

@@ -677,6 +677,37 @@ static void test_callback_of_a_thread_forks(void **state)
     server_stop(&s);
 }
 
+static void test_child_frees_a_cached_answer(void **state)
+{
+    (void)state;
+    struct server s;
+    struct lockd_answer *answer = NULL;
+    server_start(&s);
+    struct lockd_client *client = client_of(&s, "127.0.0.1");
+    assert_int_equal(lockd_client_start(client), LOCKD_OK);
+    const struct lockd_session_options caching = {.size = sizeof caching, .cache = true};
+    struct lockd_session *session = NULL;
+    assert_int_equal(lockd_session_open(client, &caching, 5000, &session), LOCKD_OK);
+    const struct lockd_read_options options = {.size = sizeof options, .session = session};
+    assert_int_equal(lockd_get(client, F, &options, 5000, NULL), LOCKD_OK);
+    assert_int_equal(lockd_get(client, F, &options, 5000, &answer), LOCKD_OK);
+    const pid_t child = fork();
+    if (child == 0) {
+        lockd_client_abandon(client);
+        const bool same = strcmp(answer->content, "hello") == 0;
+        lockd_answer_free(answer);
+        _exit(same ? 0 : 1);
+    }
+    int status = -1;
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(status, 0);
+    assert_string_equal(answer->content, "hello");
+    lockd_answer_free(answer);
+    assert_int_equal(lockd_get(client, F, &options, 5000, NULL), LOCKD_OK);
+    lockd_client_free(client);
+    server_stop(&s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -692,6 +723,7 @@ int main(void)
         cmocka_unit_test(test_connection_lost_while_a_child_lives),
         cmocka_unit_test(test_client_freed_while_a_child_lives),
         cmocka_unit_test(test_lookup_abandoned_while_a_child_lives),
+        cmocka_unit_test(test_child_frees_a_cached_answer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
