@@ -743,35 +743,19 @@ def test_close_lets_a_task_stop_before_the_lock_is_free(endpoints: str) -> None:
     asyncio.run(work())
 
 
-@pytest.mark.parametrize("was_lost", [False, True])
-def test_close_lets_a_thread_stop_before_the_lock_is_free(endpoints: str, was_lost: bool) -> None:
-    client, inside, steps = lockd.connect(endpoints), threading.Event(), []
-
-    def hold() -> None:
-        with client.lock("loss/stopping-thread", lock_delay=30) as held:
-            held._lock.session.margin = 0.01  # So that the block needs the lock-delay too.
-            if was_lost:
-                held._lock.session.end_holders()
-            inside.set()
-            held.lost.wait()
-            time.sleep(0.2)
-            steps.append("stopped")
-
-    with ThreadPoolExecutor() as pool:
-        job = pool.submit(hold)
-        inside.wait()
-        client.close()
-        assert steps == ["stopped"]
-        assert isinstance(job.exception(), lockd.LockLost)
-
-
-def test_close_keeps_what_check_has_promised_to_a_thread(endpoints: str) -> None:
+@pytest.mark.parametrize("lock_delay, was_lost, checks", [
+    (30, False, False), (30, True, False), (0, False, True)])
+def test_close_lets_a_thread_stop_before_the_lock_is_free(endpoints: str, lock_delay: int,
+                                                          was_lost: bool, checks: bool) -> None:
     client, inside, steps = lockd.connect(endpoints, lease=LONG), threading.Event(), []
 
     def hold() -> None:
-        with client.lock("loss/promised") as held:
-            held._lock.session.margin = 0.01  # So that only the promise delays the close.
-            held.check(LONG / 3)
+        with client.lock("loss/stopping-thread", lock_delay=lock_delay) as held:
+            held._lock.session.margin = 0.01  # So only the lock-delay or check() delays the close.
+            if checks:
+                held.check(LONG / 3)
+            if was_lost:
+                held._lock.session.end_holders()
             inside.set()
             held.lost.wait()
             time.sleep(0.5)
