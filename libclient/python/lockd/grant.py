@@ -279,7 +279,8 @@ class Grant(Holding, core.Holder):
         if self is not first:
             self._give_up()
         if lost or first._deleted:
-            if first._is_delaying is None and not first._deleted:  # The report follows `lost`.
+            # The block can end after `lost` is set, but before _give_up_later() has run.
+            if first._is_delaying is None and not first._deleted:
                 first._is_delaying = first._options.lock_delay > 0
             if not self._levels and (first._deleted or not first._is_delaying):
                 first._give_up()
