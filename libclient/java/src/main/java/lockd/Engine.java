@@ -154,6 +154,8 @@ final class Engine {
     synchronized (this) {
       if (!closed) {
         stopping = locks.stream().filter(HeldLock::hasOtherHolder).toList();
+        // A lost lock's session must expire instead of being closed, so that lock-delays apply.
+        List.copyOf(locks).forEach(HeldLock::forgetIfLost);
         closed = true;
         locks.forEach(lock -> lock.stop("the client was closed"));
       }
