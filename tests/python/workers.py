@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import json
 import os
+import threading
 from typing import Any, Callable, List
 
 import lockd
@@ -36,3 +37,7 @@ if "WORKERS_CELERY" in os.environ:
     import celery
     app = celery.Celery(changes=json.loads(os.environ["WORKERS_CELERY"]))
     app.task(work, name="work")
+
+if "WORKERS_CELERY" in os.environ:
+    # Without a second thread, Celery raises in its signal handler, which can corrupt gevent's pool.
+    threading.Thread(target=threading.Event().wait, daemon=True).start()
