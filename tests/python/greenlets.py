@@ -10,10 +10,13 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import faulthandler
+import io
+import itertools
 import os
 import resource
 import sys
 import time
+import traceback
 from typing import Any, Callable, Dict, List
 
 KIND, WHEN, *WANTED = sys.argv[1:]
@@ -168,6 +171,45 @@ def interrupted_waits_leave_no_claim(name: str) -> None:
         waiter.kill()
         until(lambda: not other.waiters(name))
     other.lock(name).acquire().release()
+
+
+def raise_in_bell(error: type, step: int) -> List[type]:
+    """Raises like a signal handler, at this step of the code that the hub runs to wake greenlets.
+    The result then contains the error."""
+    steps, raised = itertools.count(), []
+
+    def trace(frame: Any, event: str, _: object) -> Any:
+        callers = [each.f_code.co_name for each, _ in traceback.walk_stack(frame)]
+        if event != "return" and "ring" in callers and next(steps) == step:
+            raised.append(error)
+            raise error  # This also ends the tracing.
+        return trace
+
+    sys.settrace(trace)
+    return raised
+
+
+@scenario
+def signals_in_the_hub_lose_no_wakeup(name: str) -> None:
+    def call() -> None:
+        cell.exists(name)
+        ended.append(True)
+
+    # No Python code can catch an error before its first statement, and eventlet survives only an
+    # exit there.
+    for error, first in ((SystemExit, 0), (TimeoutError, 0 if KIND == "gevent" else 2)):
+        for step in itertools.count(first):
+            ended: List[bool] = []
+            with contextlib.redirect_stderr(io.StringIO()):
+                raised = raise_in_bell(error, step)
+                green.spawn(call)
+                with contextlib.suppress(SystemExit):
+                    until(lambda: ended)
+                sys.settrace(None)
+                until(lambda: ended)
+            if not raised:
+                break
+        assert step > 10
 
 
 @scenario

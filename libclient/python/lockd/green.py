@@ -14,6 +14,7 @@ import itertools
 import os
 import sys
 import threading
+import traceback
 import weakref
 from typing import Any, Callable, Deque, Dict, Optional, Tuple, Type
 
@@ -60,12 +61,25 @@ class Bell:
     def ring(self) -> None:
         """The hub calls this when the descriptor is readable."""
         news = ffi.new("struct news *")
-        while lib.inbox_take(self._inbox, 0, news):
-            wake = self._sleepers.pop(news.tag, None)
-            if wake is not None:
-                wake()
-        while self._calls:
-            self._spawn(self._calls.popleft())
+        try:
+            while lib.inbox_take(self._inbox, 0, news):
+                wake = self._sleepers.get(news.tag)
+                if wake is not None:
+                    wake()
+            for _ in range(len(self._calls)):
+                self._spawn(self._call_next)
+        except BaseException:
+            # A signal handler has raised, perhaps after a note was taken and before it was used.
+            self.spawn(self._wake_all)
+            raise
+
+    def _call_next(self) -> None:
+        if self._calls:
+            self._calls.popleft()()
+
+    def _wake_all(self) -> None:
+        for wake in list(self._sleepers.values()):
+            wake()
 
     def _note(self, tag: int) -> Any:
         note = lib.note_new(self._inbox, tag)
@@ -87,7 +101,7 @@ class Bell:
         raise NotImplementedError
 
     def _event(self) -> Tuple[Callable[[float], object], Callable[[], None]]:
-        """A function that waits, and one that ends the wait."""
+        """A function that waits, and one that ends the wait and may be called repeatedly."""
         raise NotImplementedError
 
     def _spawn(self, function: Callable[[], object]) -> None:
@@ -113,7 +127,8 @@ class GeventBell(Bell):
 
         itself: weakref.ref[Bell] = weakref.ref(self)
         self._watcher = watcher = hub.loop.io(descriptor, _GEVENT_READ, ref=False)
-        watcher.start(ring)
+        # gevent stops a watcher for good if its callback raises, as a signal handler may make it.
+        watcher.start(hub.loop.run_callback, ring)
 
     def _event(self) -> Tuple[Callable[[float], object], Callable[[], None]]:
         event = importlib.import_module("gevent.event").Event()
@@ -136,14 +151,20 @@ class EventletBell(Bell):
         return hub, None if hub is None else hub.greenlet
 
     def _listen(self, hub: Any, descriptor: int) -> None:
+        def ring(_: int) -> None:
+            try:
+                _ring(itself)
+            except Exception:  # From a signal handler.  The hub would remove the listener.
+                traceback.print_exc()
+
         # A forked child must not remove the listener: it shares its epoll set with the parent.
         itself: weakref.ref[Bell] = weakref.ref(self)
         hub.mark_as_reopened(descriptor)
-        hub.add(hub.READ, descriptor, lambda _: _ring(itself), lambda *_: None, None)
+        hub.add(hub.READ, descriptor, ring, lambda *_: None, None)
 
     def _event(self) -> Tuple[Callable[[float], object], Callable[[], None]]:
-        event = sys.modules["eventlet.event"].Event()
-        return event.wait, event.send
+        semaphore = sys.modules["eventlet.semaphore"].Semaphore(0)
+        return lambda timeout: semaphore.acquire(timeout=timeout), semaphore.release
 
     def _spawn(self, function: Callable[[], object]) -> None:
         sys.modules["eventlet"].spawn_n(function)
