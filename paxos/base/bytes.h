@@ -50,6 +50,12 @@ static inline int bytes_compare(struct bytes a, struct bytes b)
     return (a.size > b.size) - (a.size < b.size);
 }
 
+/* Converts in either direction.  gcc -O2 would run a loop over the bytes as it is written. */
+static inline uint64_t bytes_big_endian(uint64_t value)
+{
+    return __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__ ? value : __builtin_bswap64(value);
+}
+
 struct writer {
     uint8_t *data;
     size_t capacity;
@@ -79,9 +85,8 @@ static inline void write_uint(struct writer *w, uint64_t value, unsigned bytes)
     assert(bytes >= 1 && bytes <= 8);
     uint8_t *at = write_reserve(w, bytes);
     if (at != NULL) {
-        for (unsigned i = 0; i < bytes; i++) {
-            at[i] = (uint8_t)(value >> (8 * (bytes - 1 - i)));
-        }
+        const uint64_t stored = bytes_big_endian(value << (64 - 8 * bytes));
+        memcpy(at, &stored, bytes);
     }
 }
 
@@ -158,13 +163,11 @@ static inline uint64_t read_uint(struct reader *r, unsigned bytes)
 {
     assert(bytes >= 1 && bytes <= 8);
     const uint8_t *at = read_raw(r, bytes);
-    uint64_t value = 0;
+    uint64_t stored = 0;
     if (at != NULL) {
-        for (unsigned i = 0; i < bytes; i++) {
-            value = value << 8 | at[i];
-        }
+        memcpy(&stored, at, bytes);
     }
-    return value;
+    return bytes_big_endian(stored) >> (64 - 8 * bytes);
 }
 
 static inline uint8_t read_u8(struct reader *r)
