@@ -58,7 +58,7 @@ static struct tls_source *start(const char *ca, const char *crl)
     return source;
 }
 
-static void stop(struct tls_source *source)
+static void stop_source(struct tls_source *source)
 {
     tls_source_close(source);
     assert_int_equal(unlink(memory), 0);
@@ -125,7 +125,7 @@ static void a_warning_outlasts_restarts_until_its_file_is_deleted(void **state)
             }
             source = restart(source, story);
             expect(source, story, /* is_accepted= */ true);
-            stop(source);
+            stop_source(source);
         }
     }
 }
@@ -142,7 +142,7 @@ static void accepting_an_old_list_forgets_no_dropped_ca(void **state)
         tls_source_close(source);
         source = start("root older", "root:+old older:");
         assert_true(has(source, TLS_PROBLEM_RETURNED) && !has(source, TLS_PROBLEM_UNDONE));
-        stop(source);
+        stop_source(source);
     }
 }
 
@@ -156,7 +156,7 @@ static void a_truncated_history_prevents_no_start(void **state)
         assert_true(truncate(cas, size) == 0 && truncate(readmitted, size) == 0);
         source = restart(source, &story);
         assert_false(has(source, TLS_PROBLEM_RETURNED));
-        stop(source);
+        stop_source(source);
     }
 }
 
@@ -165,7 +165,7 @@ static void a_port_without_cas_is_loaded_once(void **state)
     (void)state;
     struct tls_source *source = start(/* ca= */ NULL, /* crl= */ NULL);
     assert_false(tls_source_update(source, TLS_UPDATE_SETTLED));
-    stop(source);
+    stop_source(source);
 }
 
 /* The size decides whether a load may run on the event loop. */
@@ -180,7 +180,7 @@ static void the_size_of_a_load_includes_the_earlier_lists(void **state)
         struct tls_load *load = tls_source_begin_update(source, TLS_UPDATE_ALWAYS);
         assert_true(tls_load_size(load) > TLS_FILE_MAX);
         (void)tls_source_end_update(source, load);
-        stop(source);
+        stop_source(source);
     }
 }
 
