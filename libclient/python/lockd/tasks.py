@@ -93,4 +93,6 @@ def _known_to(callback: Any) -> List[object]:
     for queue in (getattr(owner, "_done", None), *known):  # The results of as_completed().
         if type(queue).__module__ == "asyncio.queues":
             known += getattr(queue, "_getters", ())
-    return known
+    # A task waits only through its own method.  From Python 3.14, the callbacks of gather() and
+    # others also refer to the task that called them, whether it waits or not.
+    return [each for each in known if each is owner or not hasattr(type(each), "get_coro")]
