@@ -28,6 +28,7 @@ simulator_sources = piles_sources + files(
   'checks/audit.c', 'checks/audit_acceptor.c', 'checks/audit_events.c', 'checks/audit_files.c',
   'checks/audit_orders.c', 'checks/audit_session.c', 'checks/blind_check.c', 'checks/call_table.c',
   'checks/damage.c', 'checks/backup.c', 'checks/epilogue.c', 'checks/stream.c',
+  'checks/monitor.c', 'checks/monitor_console.c',
   'experiments/digraphs.c', 'experiments/fail_overs.c', 'experiments/latencies.c',
   'experiments/latency_cell.c', 'experiments/one_loss.c', 'experiments/probes.c',
   'experiments/script.c', 'experiments/sweep.c', 'experiments/sweep_scenarios.c',

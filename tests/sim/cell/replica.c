@@ -11,6 +11,7 @@
 #include "tests/sim/cell/forwarding.h"
 #include "tests/sim/cell/net.h"
 #include "tests/sim/checks/audit.h"
+#include "tests/sim/checks/monitor.h"
 #include "tests/sim/clients/operator.h"
 #include "tests/sim/clients/workload.h"
 #include "tests/sim/experiments/probes.h"
@@ -159,6 +160,7 @@ static void after_turns(struct world *w, struct replica *r)
 {
     if (r->turns++ % CHECK_EVERY == 0 && !w->plan.unchecked) {
         service_check(r->service); /* Slow, since it checks the whole state. */
+        monitor_check(w, r);
     }
     if (r->leaving && ((service_idle(r->service) && forwarding_is_drained(r)) ||
                        w->now_us >= r->leave_deadline_us)) {
