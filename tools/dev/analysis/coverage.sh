@@ -45,12 +45,16 @@ groups=$((3 * seeds / 5))
 "$locksim" --hash --group --seeds "1-$((groups / 2))" >/dev/null &
 "$locksim" --hash --group --seeds "$((groups / 2 + 1))-$groups" >/dev/null
 wait $!
+"$locksim" --hash --piles >/dev/null &
 "$locksim" --hash --zookeeper --seeds "1-$seeds" >/dev/null
+"$locksim" --hash --disasters --seeds "1-$half" >/dev/null
+wait $!
 "$locksim" --rounds >/dev/null
 "$locksim" --latencies >/dev/null
 "$locksim" --fail-overs --count 1 >/dev/null
 
 echo "$seeds seeds with faults, 5 calm ones, 20 that lose an answer, $((seeds / 5)) full ones," \
-    "$groups groups, $seeds with ZooKeeper's clients, and three experiments:"
+    "$groups groups, $half disasters, $seeds with ZooKeeper's clients, the piles, and three" \
+    "experiments:"
 exec "$root/tools/dev/analysis/coverage_report.py" "$folder" "$root" \
     --lines 95 --branches 85 "${report[@]}"
