@@ -50,7 +50,7 @@ static inline int bytes_compare(struct bytes a, struct bytes b)
     return (a.size > b.size) - (a.size < b.size);
 }
 
-/* Converts in either direction.  gcc -O2 would run a loop over the bytes as it is written. */
+/* Converts to or from big-endian.  A loop over the bytes is slower: gcc -O2 doesn't merge it. */
 static inline uint64_t bytes_big_endian(uint64_t value)
 {
     return __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__ ? value : __builtin_bswap64(value);

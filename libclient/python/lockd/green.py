@@ -127,7 +127,8 @@ class GeventBell(Bell):
 
         itself: weakref.ref[Bell] = weakref.ref(self)
         self._watcher = watcher = hub.loop.io(descriptor, _GEVENT_READ, ref=False)
-        # gevent stops a watcher for good if its callback raises, as a signal handler may make it.
+        # A signal handler may raise in any Python code, and gevent permanently stops a watcher
+        # whose callback raises.  So the callback only schedules ring().
         watcher.start(hub.loop.run_callback, ring)
 
     def _event(self) -> Tuple[Callable[[float], object], Callable[[], None]]:
