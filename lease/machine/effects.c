@@ -29,11 +29,26 @@ bool effects_may_be_missing(const struct effects_context *f, struct bytes path)
     return node_find(f->l, path, &node) != LEASE_OK || may_be_replaced(f, path);
 }
 
-bool effects_may_be_ephemeral(const struct effects_context *f, struct bytes path)
+/* Returns the node at the path, or NULL.  `child` may be a node directly below it, which saves a
+ * lookup whose cost grows with the path. */
+static const struct node *node_at(const struct effects_context *f, struct bytes path,
+                                  const struct node *child)
 {
     struct node *node;
-    return (node_find(f->l, path, &node) == LEASE_OK && (node->ephemeral || node->timed)) ||
-           may_be_replaced(f, path);
+    if (child != NULL) {
+        return child->parent;
+    }
+    return node_find(f->l, path, &node) == LEASE_OK ? node : NULL;
+}
+
+static bool is_ephemeral(const struct node *node)
+{
+    return node != NULL && (node->ephemeral || node->timed);
+}
+
+bool effects_may_be_ephemeral(const struct effects_context *f, struct bytes path)
+{
+    return is_ephemeral(node_at(f, path, /* child= */ NULL)) || may_be_replaced(f, path);
 }
 
 /* Only a file that is directly in acl/ is an ACL. */
@@ -92,20 +107,22 @@ void effects_add_creation(const struct effects_context *f, const struct lease_co
 /* The directory may then be empty. If it is ephemeral, it is deleted too, and so on upwards. */
 void effects_add_deletion(const struct effects_context *f, struct bytes path)
 {
+    const struct node *directory = NULL;
     bool is_deleted = true;
     while (is_deleted && path.size > 0) {
         effects_add_change(f, path,
                            LEASE_CHANGES_NODE | LEASE_CHANGES_EXISTENCE | LEASE_CHANGES_VISIBILITY);
         path = lease_directory_of(path);
         f->caller->changes(f->caller->context, path, LEASE_CHANGES_NODE);
-        is_deleted = effects_may_be_ephemeral(f, path);
+        directory = node_at(f, path, /* child= */ directory);
+        is_deleted = is_ephemeral(directory) || may_be_replaced(f, path);
     }
 }
 
 void effects_add_abandonment(const struct effects_context *f, const struct node *node)
 {
     uint8_t path[LEASE_PATH_MAX];
-    if (node->ephemeral || node->timed) {
+    if (is_ephemeral(node)) {
         effects_add_deletion(f, bytes_of(path, node_path(node, path)));
     }
 }

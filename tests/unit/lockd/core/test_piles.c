@@ -234,6 +234,18 @@ static void test_long_paths(void **state)
          2);
 }
 
+/* The master predicts what each expiry deletes, and applies other entries in the same turn. */
+static void test_deep_expiries(void **state)
+{
+    (void)state;
+    const struct pile_order orders[] = {
+        order_of("sessions with deep locks that expire together", 83),
+        order_of("holders of a lock that expire with a lock-delay", 60),
+        order_of("cached names of sessions that close", 91),
+        order_of("ephemeral files with content of a session that closes", 66)};
+    play(orders, sizeof orders / sizeof *orders);
+}
+
 int main(int argc, char **argv)
 {
     static uint32_t numbers[CASES_MAX];
@@ -241,7 +253,7 @@ int main(int argc, char **argv)
     struct CMUnitTest tests[CASES_MAX];
     const uint32_t first_seed = argc > 2 ? (uint32_t)strtoul(argv[2], NULL, 10) : 1;
     uint32_t count = 0;
-    assert_true(piles_kinds() + MIXES < CASES_MAX);
+    assert_true(piles_kinds() + MIXES + 2 <= CASES_MAX);
     for (; count < piles_kinds(); count++) {
         numbers[count] = count;
         tests[count] = (struct CMUnitTest){.name = piles_kind_name(count),
@@ -255,6 +267,7 @@ int main(int argc, char **argv)
             .name = mixes[i], .test_func = test_mix, .initial_state = &numbers[count]};
     }
     tests[count++] = (struct CMUnitTest){.name = "long paths", .test_func = test_long_paths};
+    tests[count++] = (struct CMUnitTest){.name = "deep expiries", .test_func = test_deep_expiries};
     if (argc > 1) {
         cmocka_set_test_filter(argv[1]);
     }
