@@ -33,7 +33,7 @@ enum {
     READ_TURN_CHILDREN = 16 * LEASE_LIST_MAX, /* Children listed in one turn. */
     READ_SMALL_BYTES = 4096,                  /* A file up to this size may overtake large reads. */
     READ_PASSED_BYTES = READ_TURN_BYTES / 2,  /* A turn's extra room for such files. */
-    CHANGE_BYTES = 64, /* To read a change from the history costs as much as this content. */
+    CHANGE_BYTES = 256, /* To read a change from the history costs as much as this content. */
 };
 
 /* What this turn's answers have used.  A turn is limited so that the event loop doesn't take too
