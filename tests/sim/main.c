@@ -14,7 +14,7 @@
 #include "tests/sim/experiments/latencies.h"
 #include "tests/sim/experiments/sweep.h"
 #include "tests/sim/group/groups.h"
-#include "tests/sim/piles/piles.h"
+#include "tests/sim/piles/floods.h"
 #include "tests/sim/world/cases.h"
 #include "tests/sim/world/pool.h"
 
@@ -70,6 +70,7 @@ enum option_key {
     OPTION_ROUNDS,
     OPTION_ZOOKEEPER,
     OPTION_PILES,
+    OPTION_FLOODS,
 };
 
 /* The hidden aliases are abbreviations that a release accepted, and that fit a later option too. */
@@ -88,6 +89,8 @@ static const struct argp_option option_table[] = {
     {"zookeeper", OPTION_ZOOKEEPER, NULL, 0, "Simulate clients of ZooKeeper's protocol", 0},
     {"piles", OPTION_PILES, "PERCENT", OPTION_ARG_OPTIONAL,
      "Pile up one kind of thing and end it at once, and fail if a turn costs too much", 0},
+    {"floods", OPTION_FLOODS, NULL, 0,
+     "Flood replicas that have little memory, and fail if one runs out or a small user suffers", 0},
     {"trace", OPTION_TRACE, NULL, 0, "Print one line for each event", 0},
     {"jobs", OPTION_JOBS, "N", 0, "Processes (default: 2)", 0},
     {"profile", OPTION_PROFILE, "NAME", 0,
@@ -194,16 +197,19 @@ static void parse_profile(const char *name, struct options *o, struct argp_state
 static void check_kind_of_run(const struct options *o, struct argp_state *state)
 {
     const struct run_options *run = &o->pool.run;
-    const int kinds = run->group + run->zookeeper + (run->piles_percent > 0);
+    const int kinds = run->group + run->zookeeper + (run->piles_percent > 0) + run->floods;
     if (kinds > 1) {
-        argp_error(state, "--group, --zookeeper and --piles can't be combined");
+        argp_error(state, "--group, --zookeeper, --piles and --floods can't be combined");
     }
     if (kinds > 0 && (run->full || run->profile == PROFILE_LOSE || run->blind || o->table ||
                       o->exhaustive_run != NULL)) {
         argp_error(state,
                    "%s can't be combined with --full, --profile lose, --blind, "
                    "--table or exhaustive runs",
-                   run->group ? "--group" : run->zookeeper ? "--zookeeper" : "--piles");
+                   run->group       ? "--group"
+                   : run->zookeeper ? "--zookeeper"
+                   : run->floods    ? "--floods"
+                                    : "--piles");
     }
 }
 
@@ -338,6 +344,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
             argp_error(state, "--piles must be 5 to 5000");
         }
         break;
+    case OPTION_FLOODS:
+        o->pool.run.floods = true;
+        break;
     case OPTION_SCALING:
         o->scaling = true;
         break;
@@ -388,7 +397,7 @@ static const char *replay_command(const char *program, const struct options *o, 
     if (o->pool.run.piles_percent > 0) {
         snprintf(piles, sizeof piles, " --piles=%u", o->pool.run.piles_percent);
     }
-    snprintf(text, size, "%s%s%s%s%s%s", program, piles,
+    snprintf(text, size, "%s%s%s%s%s%s", program, o->pool.run.floods ? " --floods" : piles,
              o->pool.run.disasters ? " --disasters" : o->pool.run.group ? " --group" : "",
              o->pool.run.zookeeper ? " --zookeeper" : "", o->pool.run.full ? " --full" : "",
              profile_options[o->pool.run.profile]);
@@ -406,7 +415,9 @@ int main(int argc, char **argv)
     o.sweep.sample = 1;
     argp_parse(&argp, argc, argv, 0, NULL, &o);
     if (!o.has_seeds) {
-        o.pool.last = o.pool.run.piles_percent > 0 ? piles_kinds() : 100;
+        o.pool.last = o.pool.run.piles_percent > 0 ? piles_kinds()
+                      : o.pool.run.floods          ? floods_kinds()
+                                                   : 100;
     }
     char command[1024];
     o.pool.command = replay_command(argv[0], &o, command, sizeof command);

@@ -7,7 +7,8 @@ gateway_sources = files(
   '../../lockd/gateway/limit.c', '../../lockd/gateway/siphash.c',
 )
 piles_sources = files(
-  'piles/clients.c', 'piles/kinds.c', 'piles/kinds_zookeeper.c', 'piles/meter.c', 'piles/play.c',
+  'piles/clients.c', 'piles/kinds.c', 'piles/kinds_zookeeper.c', 'piles/meter.c',
+  'piles/packets.c', 'piles/play.c',
 )
 simulator_sources = piles_sources + files(
   'main.c',
@@ -40,7 +41,7 @@ simulator_sources = piles_sources + files(
   'group/scaling.c', 'group/tcp.c', 'group/txns.c', 'group/users.c', 'group/watchers.c',
   'group/stewards.c',
   'group/large.c', 'group/magnify.c', 'group/stalls.c',
-  'piles/run.c',
+  'piles/flood_kinds.c', 'piles/floods.c', 'piles/run.c',
   'zookeeper/clients.c', 'zookeeper/connections.c', 'zookeeper/flood.c', 'zookeeper/import.c',
   'zookeeper/judge.c', 'zookeeper/multi.c', 'zookeeper/recipe.c', 'zookeeper/rights.c',
   'zookeeper/run.c',

@@ -14,6 +14,8 @@ enum {
     BATCH_NAME_BYTES = 128 * 1024, /* Names are checked byte by byte. */
     SESSION_BATCH_MAX = LEASE_OUTCOMES_MAX - 1,
     WITHIN_MS = 40000,
+    LEVEL_MS = 2000,
+    MANY_READS = 40, /* Large ones that take several turns. */
     TAG_AWAITED = 1,
     TAG_IGNORED = 2,
 };
@@ -68,7 +70,8 @@ static void submit(struct client *c, struct wire_request *request)
     request->if_generation = request->if_instance = LEASE_ANY;
     request->secret = PILE_TEXT("secret");
     if (request->caller.principal.size == 0) {
-        request->caller.principal = PILE_TEXT("user");
+        const size_t size = strlen(c->principal);
+        request->caller.principal = size > 0 ? bytes_of(c->principal, size) : PILE_TEXT("user");
     }
     service_request(host_begin_input(), host_now_ms(), request);
     host_end_input();
@@ -95,6 +98,13 @@ void clients_pass(void)
                                                                   .caller.tag = TAG_IGNORED,
                                                                   .session = owed.session,
                                                                   .cache_number = owed.number});
+    }
+}
+
+void clients_await_level(void)
+{
+    for (const uint64_t until_ms = host_now_ms() + LEVEL_MS; host_now_ms() < until_ms;) {
+        clients_pass();
     }
 }
 
@@ -126,7 +136,7 @@ static void join_batch(struct client *c)
     }
     if (c->batch != all.batch) {
         c->batch = all.batch;
-        c->acknowledged = c->requests;
+        c->acknowledged = c->withholds_acks ? 0 : c->requests;
     }
     c->epoch = all.epoch;
     all.sent++;
@@ -220,14 +230,31 @@ static void check_closed(const struct client *c)
     }
 }
 
+/* The other client reads once, after the owner has sent all its reads. */
+static void count_read(struct client *c)
+{
+    const struct pile *pile = c->pile;
+    c->changes++;
+    if (c == pile->other && pile->owner->changes == pile->count &&
+        pile->count % BATCH_MAX >= MANY_READS && !all.has_failed_over) {
+        piles_fail("fairness", "%s: a read has waited for all of them", pile->kind->name);
+    }
+}
+
 void piles_reply(const struct service_reply *reply)
 {
-    const struct client *c = &all.clients[reply->client];
+    struct client *c = &all.clients[reply->client];
     if (reply->tag != TAG_AWAITED) {
         return;
     }
     all.unanswered--;
-    if (reply->outcome == SERVICE_DONE && reply->op == OP_SESSION_CLOSE) {
+    if (reply->op == OP_NODE_GET && pile_is(c->pile, READS)) {
+        count_read(c);
+    }
+    if (c->may_be_refused) {
+        c->refused += reply->outcome == SERVICE_LOW_MEMORY ||
+                      reply->outcome == SERVICE_OVERLOADED || reply->rc == LEASE_OUTCOMES_FULL;
+    } else if (reply->outcome == SERVICE_DONE && reply->op == OP_SESSION_CLOSE) {
         check_closed(c);
     } else if (reply->outcome != SERVICE_DONE && !reply->cached && !all.has_failed_over) {
         piles_fail("pile", "%s: %s fails: %s", c->pile->kind->name, operation_name(reply->op),
@@ -267,15 +294,20 @@ static void receive_packets(struct client *c, const struct zookeeper_send *send)
     c->unanswered -= answered;
     all.unanswered -= answered;
     c->has_missed |= send->closed != NULL;
+    c->refused += send->refused != NULL;
 }
 
 void piles_zookeeper(const struct zookeeper_output *output)
 {
     for (uint32_t i = 0; i < output->answers_count; i++) {
         const struct zookeeper_answer *answer = &output->answers[i];
-        if (answer->error != ZK_OK && answer->type != ZK_EXISTS && !all.has_failed_over) {
-            piles_fail("pile", "%s: %s fails: %s", all.clients[answer->client].pile->kind->name,
-                       zk_type_name(answer->type), zk_error_name(answer->error));
+        struct client *c = &all.clients[answer->client];
+        const bool has_failed = answer->error != ZK_OK && answer->type != ZK_EXISTS;
+        if (c->may_be_refused) {
+            c->refused += has_failed && answer->type == ZK_CREATE;
+        } else if (has_failed && !all.has_failed_over) {
+            piles_fail("pile", "%s: %s fails: %s", c->pile->kind->name, zk_type_name(answer->type),
+                       zk_error_name(answer->error));
         }
     }
     for (uint32_t i = 0; i < output->sends_count; i++) {

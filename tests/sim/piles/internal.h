@@ -19,10 +19,16 @@ struct client {
     uint64_t requests, acknowledged;
     uint64_t batch;      /* In which it has sent its last request. */
     uint32_t unanswered; /* Of its ZooKeeper requests. */
-    uint64_t changes;    /* That its events have reported. */
+    uint64_t changes;    /* That its events have reported; with READS, its answered reads. */
     uint64_t epoch;      /* Of the master to which it has connected. */
     bool has_missed;     /* It has received a gap, or the master has closed the connection. */
     bool is_closing;
+
+    /* For floods. */
+    char principal[24];  /* Empty: "user". */
+    bool withholds_acks;
+    bool may_be_refused; /* No failure ends the run. */
+    uint32_t refused;    /* Requests that were refused for a shortage, or lost with a connection. */
 };
 
 enum kind_trait {
@@ -36,6 +42,7 @@ enum kind_trait {
     DELAYED = 128,
     TIMED = 256,  /* Waits or files that end with the piles. */
     FILLED = 512, /* Files with as much content as events include. */
+    READS = 1024, /* The items are large reads, which are sent when the piles end. */
 };
 
 struct kind {
@@ -92,6 +99,9 @@ struct client *clients_add(struct pile *pile, uint32_t count);
 
 /* Lets a millisecond pass, or more until a master serves.  Clients acknowledge invalidations. */
 void clients_pass(void);
+
+/* Waits until the new cell has raised its format level. */
+void clients_await_level(void);
 
 /* Waits for all replies, except those of acquires that wait, and those that a master has lost. */
 void clients_drain(void);

@@ -3,6 +3,7 @@
  * The kinds of piles that native clients make.  To add one, add a row to the table at the end.
  * Mutants name the first rows by their numbers, which are seeds of the simulator.
  */
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -10,6 +11,7 @@
 
 #define PREFIX "/ls/local/"
 #define LIST_NAME PREFIX "acl/users"
+#define CREDENTIALS_NAME PREFIX "acl/credentials"
 
 enum {
     THE_NODE = 0, /* The item's name that all items use, if they concern one node. */
@@ -17,11 +19,13 @@ enum {
     DELAY_MS = 1000,
     CHANGES = 200, /* That each watcher receives. */
     HIDDEN_CHANGES = 20,
+    UNRELATED_CHANGES = 2000, /* That a search of the history must pass. */
     CACHED_NAMES = 5000, /* Of one session. */
     LONG_HISTORY_BYTES = 1 << 30,
 };
 
 static const uint8_t content[LEASE_EVENT_CONTENT_MAX];
+static const uint8_t large_content[LEASE_CONTENT_MAX];
 
 /* Valid until the next call. */
 static struct bytes name_of(const struct pile *pile, uint32_t item, uint32_t parents)
@@ -106,6 +110,43 @@ static void lengthen_history(struct pile *pile)
     set_history(pile, LONG_HISTORY_BYTES);
 }
 
+static void write_large_node(struct pile *pile)
+{
+    put(pile->other, name_of(pile, THE_NODE, 0), bytes_of(large_content, sizeof large_content));
+}
+
+static void write_unrelated(struct pile *pile)
+{
+    for (uint32_t i = 0; i < UNRELATED_CHANGES; i++) {
+        put(pile->other, name_of(pile, THE_NODE + 1, 0), PILE_TEXT("x"));
+    }
+}
+
+static void reserve_for_root(struct pile *pile, struct bytes name)
+{
+    put(pile->other, PILE_TEXT(PREFIX "acl/none"), PILE_TEXT(""));
+    client_send(pile->other, (struct wire_request){.method = OP_NODE_SET_ACL,
+                                                   .caller.principal = PILE_TEXT(LEASE_ROOT),
+                                                   .name = name,
+                                                   .acl[LEASE_WRITE] = PILE_TEXT("none"),
+                                                   .acl[LEASE_CHANGE] = PILE_TEXT("none")});
+}
+
+/* After a change of the node's ACLs, only the history shows whether its holder has written it. */
+static void elect_leader(struct pile *pile)
+{
+    write_node(pile);
+    block_node(pile);
+    write_unrelated(pile);
+    reserve_for_root(pile, name_of(pile, THE_NODE, 0));
+}
+
+static void protect_credentials(struct pile *pile)
+{
+    put(pile->other, PILE_TEXT(CREDENTIALS_NAME "/first"), PILE_TEXT(""));
+    reserve_for_root(pile, PILE_TEXT(CREDENTIALS_NAME));
+}
+
 /* --------------------------------------------------------------------- add */
 
 static void add_lock(struct pile *pile, uint32_t item)
@@ -162,13 +203,14 @@ static void add_event(struct pile *pile, uint32_t item)
     put(pile->owner, name_of(pile, THE_NODE, 0), bytes_of(content, sizeof content));
 }
 
-static void watch(struct client *c, uint32_t item, struct bytes name, enum wire_scope scope)
+static void watch(struct client *c, uint32_t item, struct bytes name, enum wire_scope scope,
+                  uint64_t from)
 {
     const struct wire_watch added = {.watch = item + 1,
                                      .name = name,
                                      .scope = scope,
                                      .watched = WIRE_WATCHED_ALL,
-                                     .from = LEASE_ANY,
+                                     .from = from,
                                      .if_instance = LEASE_ANY};
     client_send(
         c, (struct wire_request){.method = OP_WATCH_ADD, .watches = &added, .watches_count = 1});
@@ -176,12 +218,12 @@ static void watch(struct client *c, uint32_t item, struct bytes name, enum wire_
 
 static void add_watcher(struct pile *pile, uint32_t item)
 {
-    watch(client_of(pile, item), item, directory_of(pile), WIRE_SCOPE_SUBTREE);
+    watch(client_of(pile, item), item, directory_of(pile), WIRE_SCOPE_SUBTREE, LEASE_ANY);
 }
 
 static void add_watch(struct pile *pile, uint32_t item)
 {
-    watch(pile->owner, item, name_of(pile, item, 0), WIRE_SCOPE_NODE);
+    watch(pile->owner, item, name_of(pile, item, 0), WIRE_SCOPE_NODE, LEASE_ANY);
 }
 
 static void cache(struct client *c, uint32_t item)
@@ -204,7 +246,57 @@ static void add_absent_names(struct pile *pile, uint32_t item)
     }
 }
 
+static void add_nothing(struct pile *pile, uint32_t item)
+{
+    (void)pile;
+    (void)item;
+}
+
+/* Its hash is all zeros. */
+static struct service_credential credential_of(const struct pile *pile, uint32_t item)
+{
+    return (struct service_credential){.id = (uint64_t)pile->owner->number << 32 | item};
+}
+
+static void add_credential(struct pile *pile, uint32_t item)
+{
+    char name[64], text[96];
+    const int name_size =
+        snprintf(name, sizeof name, CREDENTIALS_NAME "/%016" PRIx64, credential_of(pile, item).id);
+    const int size = snprintf(text, sizeof text, "web sha256:%064d\n", 0);
+    client_send(pile->owner, (struct wire_request){.method = OP_NODE_PUT,
+                                                   .caller.principal = PILE_TEXT(LEASE_ROOT),
+                                                   .name = bytes_of(name, (size_t)name_size),
+                                                   .content = bytes_of(text, (size_t)size),
+                                                   .ttl_ms = pile_left_ms(pile)});
+}
+
 /* --------------------------------------------------------------------- end */
+
+static void send_reads(struct pile *pile, bool leader)
+{
+    static const enum wire_level levels[] = {WIRE_LINEARIZABLE, WIRE_LEASE, WIRE_SEQUENTIAL,
+                                             WIRE_STALE};
+    clients_drain(); /* All reads then arrive in one batch. */
+    struct wire_request read = {
+        .method = OP_NODE_GET, .name = name_of(pile, THE_NODE, 0), .leader = leader};
+    for (uint32_t i = 0; i < pile->count; i++) {
+        read.level = levels[i % (sizeof levels / sizeof *levels)];
+        client_send(pile->owner, read);
+    }
+    read.level = WIRE_LINEARIZABLE; /* It waits for its round, so it is the last in any case. */
+    client_send(pile->other, read);
+}
+
+static void read_node(struct pile *pile)
+{
+    send_reads(pile, /* leader= */ false);
+}
+
+static void read_leader(struct pile *pile)
+{
+    send_reads(pile, /* leader= */ true);
+}
 
 static void close_session(struct pile *pile)
 {
@@ -241,6 +333,18 @@ static void write_files(struct pile *pile)
 {
     for (uint32_t i = 0; i < CHANGES; i++) {
         put(pile->other, name_of(pile, i, 0), PILE_TEXT("x"));
+    }
+}
+
+/* Only the last of the changes that they have missed concerns them. */
+static void resume_watches(struct pile *pile)
+{
+    const uint64_t from = lease_position(master_state()).revision;
+    write_unrelated(pile);
+    write_node(pile);
+    clients_drain();
+    for (uint32_t i = 0; i < pile->count; i++) {
+        watch(&pile->clients[i], i, name_of(pile, THE_NODE, 0), WIRE_SCOPE_NODE, from);
     }
 }
 
@@ -326,6 +430,24 @@ static bool lacks_events(struct pile *pile, uint32_t item)
     return client_awaits(client_of(pile, item), pile_is(pile, EACH) ? CHANGES : pile->count);
 }
 
+static bool lacks_first_event(struct pile *pile, uint32_t item)
+{
+    return client_awaits(client_of(pile, item), 1);
+}
+
+static bool identifies(struct pile *pile, uint32_t item)
+{
+    struct service_credential credential = credential_of(pile, item);
+    struct service_reply right, wrong;
+    service_identify(host_master(), &credential, &right);
+    credential.hash[item % SERVICE_CREDENTIAL_HASH] = 1;
+    service_identify(host_master(), &credential, &wrong);
+    if (wrong.outcome == SERVICE_DONE) {
+        piles_fail("secret", "credential %u accepts another hash", item);
+    }
+    return right.outcome == SERVICE_DONE;
+}
+
 static bool has_long_history(struct pile *pile, uint32_t item)
 {
     (void)pile;
@@ -394,5 +516,13 @@ const struct kind native_kinds[] = {
      NULL, add_absent_names, protect_directory, NULL},
     {"caches of a file that is written", 20000, EACH | CACHES,
      write_node, add_cache, write_node, NULL},
+    {"reads of a large file", 250, READS,
+     write_large_node, add_nothing, read_node, NULL},
+    {"reads of a leader whose ACLs have changed", 250, 0,
+     elect_leader, add_nothing, read_leader, NULL},
+    {"credentials that expire", 20000, 0,
+     protect_credentials, add_credential, NULL, identifies},
+    {"watchers that resume together", 3000, EACH,
+     NULL, add_nothing, resume_watches, lacks_first_event},
     {.name = NULL},
 };

@@ -2,15 +2,15 @@
  *
  * The kinds of piles that ZooKeeper's clients make.  Their seeds follow those of kinds.c.
  */
-#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/sim/piles/internal.h"
+#include "tests/sim/piles/packets.h"
 
 enum {
     CHANGES = 1000, /* Of one multi. */
     RECURSIVE = 1,  /* The mode of ZK_ADD_WATCH. */
+    ANY_WATCH = 3,  /* The type of ZK_REMOVE_WATCHES. */
 };
 
 /* Valid until the next call. */
@@ -23,32 +23,6 @@ static struct bytes path_of(const struct pile *pile, uint32_t item)
 static struct bytes directory_of(const struct pile *pile)
 {
     return bytes_of(pile->directory, strlen(pile->directory));
-}
-
-/* There is one packet at a time. */
-static struct writer begin_packet(int32_t type)
-{
-    static uint8_t packet[ZK_PACKET_MAX];
-    struct writer w = writer_over(packet, sizeof packet);
-    write_u32(&w, 1);
-    write_u32(&w, (uint32_t)type);
-    return w;
-}
-
-static void send_packet(struct client *c, const struct writer *w)
-{
-    assert(!w->failed);
-    client_send_packet(c, bytes_of(w->data, w->size));
-}
-
-static void write_create(struct writer *w, struct bytes path, enum zk_mode mode)
-{
-    write_bytes(w, path);
-    write_bytes(w, ZK_TEXT(""));
-    write_u32(w, 1);
-    write_u32(w, ZK_MAY_ALL);
-    zk_write_id(w, (struct zk_id){ZK_TEXT("world"), ZK_TEXT("anyone")});
-    write_u32(w, mode);
 }
 
 static void write_operation_head(struct writer *w, int32_t type)
@@ -72,40 +46,37 @@ static bool reconnect(struct client *c)
 
 static void create_directory(struct pile *pile)
 {
-    struct writer w = begin_packet(ZK_CREATE);
-    write_create(&w, directory_of(pile), ZK_PERSISTENT);
-    send_packet(pile->owner, &w);
+    struct writer w = packet_begin(ZK_CREATE);
+    packet_write_create(&w, directory_of(pile), ZK_PERSISTENT);
+    packet_send(pile->owner, &w);
 }
 
 static void add_ephemeral(struct pile *pile, uint32_t item)
 {
-    struct writer w = begin_packet(ZK_CREATE);
-    write_create(&w, path_of(pile, item), ZK_EPHEMERAL);
-    send_packet(pile_is(pile, EACH) ? &pile->clients[item] : pile->owner, &w);
+    struct writer w = packet_begin(ZK_CREATE);
+    packet_write_create(&w, path_of(pile, item), ZK_EPHEMERAL);
+    packet_send(pile_is(pile, EACH) ? &pile->clients[item] : pile->owner, &w);
 }
 
 static void add_timed(struct pile *pile, uint32_t item)
 {
-    struct writer w = begin_packet(ZK_CREATE_TTL);
-    write_create(&w, path_of(pile, item), ZK_TTL);
+    struct writer w = packet_begin(ZK_CREATE_TTL);
+    packet_write_create(&w, path_of(pile, item), ZK_TTL);
     write_u64(&w, pile_left_ms(pile));
-    send_packet(pile->owner, &w);
+    packet_send(pile->owner, &w);
 }
 
 static void add_watcher(struct pile *pile, uint32_t item)
 {
-    struct writer w = begin_packet(ZK_ADD_WATCH);
+    struct writer w = packet_begin(ZK_ADD_WATCH);
     write_bytes(&w, directory_of(pile));
     write_u32(&w, RECURSIVE);
-    send_packet(&pile->clients[item], &w);
+    packet_send(&pile->clients[item], &w);
 }
 
 static void add_watch(struct pile *pile, uint32_t item)
 {
-    struct writer w = begin_packet(ZK_EXISTS);
-    write_bytes(&w, path_of(pile, item));
-    write_u8(&w, /* watch= */ true);
-    send_packet(pile->owner, &w);
+    packet_send_exists(pile->owner, path_of(pile, item));
 }
 
 /* --------------------------------------------------------------------- end */
@@ -113,8 +84,8 @@ static void add_watch(struct pile *pile, uint32_t item)
 static void close_session(struct pile *pile)
 {
     if (reconnect(pile->owner)) {
-        const struct writer w = begin_packet(ZK_CLOSE_SESSION);
-        send_packet(pile->owner, &w);
+        const struct writer w = packet_begin(ZK_CLOSE_SESSION);
+        packet_send(pile->owner, &w);
         pile->owner->is_closing = true;
     }
 }
@@ -124,18 +95,31 @@ static void disconnect(struct pile *pile)
     client_disconnect(pile->owner);
 }
 
+static void remove_watches(struct pile *pile)
+{
+    if (!reconnect(pile->owner)) {
+        return;
+    }
+    for (uint32_t i = 0; i < 2 * pile->count; i++) {
+        struct writer w = packet_begin(i % 2 == 0 ? ZK_CHECK_WATCHES : ZK_REMOVE_WATCHES);
+        write_bytes(&w, path_of(pile, i / 2));
+        write_u32(&w, ANY_WATCH);
+        packet_send(pile->owner, &w);
+    }
+}
+
 static void send_multi(struct pile *pile)
 {
     if (!reconnect(pile->owner)) {
         return;
     }
-    struct writer w = begin_packet(ZK_MULTI);
+    struct writer w = packet_begin(ZK_MULTI);
     for (uint32_t i = 0; i < CHANGES; i++) {
         write_operation_head(&w, ZK_CREATE);
-        write_create(&w, path_of(pile, i), ZK_PERSISTENT);
+        packet_write_create(&w, path_of(pile, i), ZK_PERSISTENT);
     }
     write_operation_head(&w, ZK_ERROR);
-    send_packet(pile->owner, &w);
+    packet_send(pile->owner, &w);
 }
 
 /* ----------------------------------------------------------------- is left */
@@ -166,5 +150,7 @@ const struct kind zookeeper_kinds[] = {
      create_directory, add_ephemeral, NULL, exists},
     {"znodes that expire", 20000, ZOOKEEPER,
      create_directory, add_timed, NULL, exists},
+    {"watches that a ZooKeeper client removes", 30000, ZOOKEEPER,
+     create_directory, add_watch, remove_watches, NULL},
     {.name = NULL},
 };

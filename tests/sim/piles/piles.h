@@ -10,6 +10,8 @@
  *               than PILES_EXTRA_BYTES_MAX beyond the piles to end them         (G17)
  *     pile      the cell accepts the piles, and they are gone in the end
  *     close     a session's close is answered only when its pile is gone
+ *     fairness  a read doesn't wait for all the large reads of another client
+ *     secret    a credential never identifies a client that has another secret
  *     digest    replicas have equal states at equal slots                       (G1)
  */
 #ifndef TESTS_SIM_PILES_PILES_H

@@ -227,9 +227,7 @@ struct piles_result piles_play(const struct pile_order *orders, uint32_t count)
         }
     }
     clients_start(clients + 2 * count);
-    for (const uint64_t until_ms = host_now_ms() + 2000; host_now_ms() < until_ms;) {
-        clients_pass(); /* The cell raises its format level. */
-    }
+    clients_await_level();
     host_reached(PILES_EMPTY);
     const uint64_t end_ms = host_now_ms() + PILING_MS;
     for (uint32_t i = 0; i < count; i++) {

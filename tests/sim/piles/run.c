@@ -12,7 +12,7 @@
 
 #include "tests/sim/cell/net.h"
 #include "tests/sim/cell/replica.h"
-#include "tests/sim/piles/piles.h"
+#include "tests/sim/piles/floods.h"
 
 enum {
     REPLICAS = 3,
@@ -48,6 +48,7 @@ static const char *const trouble_texts[TROUBLES] = {
 static struct {
     struct world world;
     enum trouble trouble;
+    bool is_flood;
     struct replica *lagging;
     uint64_t digests[SLOTS_MAX]; /* 0: no replica has applied the slot. */
 } run;
@@ -175,6 +176,14 @@ static void on_zookeeper(struct world *w, struct replica *r, const struct zookee
     piles_zookeeper(output);
 }
 
+static void before_turn(struct world *w, struct replica *r)
+{
+    (void)w;
+    if (run.is_flood) {
+        floods_report_memory(r->index, r->service);
+    }
+}
+
 /* -------------------------------------------------------------------- seed */
 
 static bool have_caught_up(struct world *w)
@@ -190,15 +199,24 @@ static bool have_caught_up(struct world *w)
     return true;
 }
 
+static void play(struct pile_order order, char *figures, size_t size)
+{
+    if (run.is_flood) {
+        snprintf(figures, size, "%.1f MiB stay free", (double)floods_play(order.kind) / (1 << 20));
+        return;
+    }
+    const struct piles_result played = piles_play(&order, 1);
+    piles_describe(&played, figures, size);
+    piles_judge(&played);
+}
+
 static void live(struct world *w, struct pile_order order, struct run_result *result)
 {
     char figures[256];
     net_start(w);
     replicas_start(w);
-    const struct piles_result played = piles_play(&order, 1);
+    play(order, figures, sizeof figures);
     run_until(w, have_caught_up, 5, "a replica has a different state from the master");
-    piles_describe(&played, figures, sizeof figures);
-    piles_judge(&played);
     printf("seed %" PRIu64 "  %s\n  %s\n", w->seed, result->plan, figures);
     fflush(stdout);
     result->good = true;
@@ -213,13 +231,18 @@ static void live(struct world *w, struct pile_order order, struct run_result *re
 
 void piles_run_seed(uint64_t seed, const struct run_options *options, struct run_result *ret_result)
 {
-    static const struct world_hooks hooks = {
-        .configure = configure, .reply = on_reply, .event = on_event, .zookeeper = on_zookeeper};
+    static const struct world_hooks hooks = {.configure = configure,
+                                             .reply = on_reply,
+                                             .event = on_event,
+                                             .zookeeper = on_zookeeper,
+                                             .before_turn = before_turn};
     struct world *w = &run.world;
-    const uint32_t kind = (uint32_t)((seed - 1) % piles_kinds());
+    const uint32_t kinds = options->floods ? floods_kinds() : piles_kinds();
+    const uint32_t kind = (uint32_t)((seed - 1) % kinds);
     memset(&run, 0, sizeof run);
+    run.is_flood = options->floods;
     if (options->profile == PROFILE_SWARM) {
-        run.trouble = (enum trouble)((kind + (seed - 1) / piles_kinds()) % TROUBLES);
+        run.trouble = (enum trouble)((kind + (seed - 1) / kinds) % TROUBLES);
     }
     world_init(w, seed, options->tracing);
     w->hooks = &hooks;
@@ -235,8 +258,8 @@ void piles_run_seed(uint64_t seed, const struct run_options *options, struct run
         .log_bytes = run.trouble == FOLLOWER_NEEDS_SNAPSHOT ? SHORT_LOG_BYTES : LONG_LOG_BYTES,
     };
     *ret_result = (struct run_result){.good = false};
-    snprintf(ret_result->plan, sizeof ret_result->plan, "%s; %s", piles_kind_name(kind),
-             trouble_texts[run.trouble]);
+    snprintf(ret_result->plan, sizeof ret_result->plan, "%s; %s",
+             (run.is_flood ? floods_kind_name : piles_kind_name)(kind), trouble_texts[run.trouble]);
     if (options->tracing) {
         world_trace_head(w, ret_result->plan);
     }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * run.h -- `locksim --piles`: a cell of three replicas ends a pile (piles.h) under one fault.
+ * With --floods, it withstands a flood (floods.h) instead.
  */
 #ifndef TESTS_SIM_PILES_RUN_H
 #define TESTS_SIM_PILES_RUN_H

@@ -346,7 +346,7 @@ void run_seed(uint64_t seed, const struct run_options *options, struct run_resul
         (options->disasters ? disasters_run_seed : group_run_seed)(seed, options, ret_result);
         return;
     }
-    if (options->piles_percent > 0) {
+    if (options->piles_percent > 0 || options->floods) {
         piles_run_seed(seed, options, ret_result);
         return;
     }

@@ -28,6 +28,7 @@ struct run_options {
     bool disasters; /* With `group`: simulate recoveries instead of clients. */
     bool zookeeper; /* Simulate ZooKeeper's clients. */
     uint32_t piles_percent; /* Not 0: end piles of this share of their usual size. */
+    bool floods;            /* Flood replicas that have little memory. */
     bool tracing;
     bool blind; /* Run the blind check (blind_check.h) in every seed, not in one of
                    BLIND_ONE_IN. */

@@ -52,6 +52,8 @@ part_sim() {
         cached_case "piles: the longest turn doesn't grow with any kind, and mixes are bounded" -- \
             "build/${COUNTED[1]}"
     fi
+    simulate "floods: no kind exhausts a replica's memory, or shuts a small user out" \
+        build --floods --jobs "$jobs"
     named_case "mutants: each applies and compiles" \
         tools/dev/faults/mutants.py --build build --check
     named_case "mutants: each of a fixed sample is killed" \

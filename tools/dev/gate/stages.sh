@@ -17,8 +17,8 @@ readonly STAGES=(daemon:1 libraries:1 lite:4 full:2 asan:1 full-asan:1 group:20 
     disasters:1 group-asan:1 sweep:1 shares:1 mutants:1 models:1 fuzz:1 chaos:1 group-chaos:1
     released:1 released-python:1 trixie:1 sid:1 threads:1 valgrind:1 clang:1 analyser:1 musl:1
     aarch64:1 coverage:1 browser:1 alerts:1 hostile:1 slow-parts:1 languages:1 zookeeper:1
-    zookeeper-sim:1 piles:1 speed:1 test-quick:1 test-sim:1 test-static:1 test-sanitized:1
-    test-system:1 test-compat:1 test-released:1 test-recovery:1)
+    zookeeper-sim:1 piles:1 floods:1 speed:1 test-quick:1 test-sim:1 test-static:1
+    test-sanitized:1 test-system:1 test-compat:1 test-released:1 test-recovery:1)
 # Seeds begin beyond those that tools/test.sh runs.
 readonly FIRST_SEED=1000000
 readonly CHAOS=tools/dev/faults/chaos.sh
@@ -69,6 +69,7 @@ run_stage() {
     group-calm) new_seeds plain 100 --group --profile calm ;;
     group-asan) new_seeds asan 30 --group ;;
     zookeeper-sim) new_seeds plain 5000 --zookeeper --require-sometimes ;;
+    floods) new_seeds plain 200 --floods ;;
     piles)
         with_plain ninja -C "$plain" "${COUNTED[@]}" &&
             run "$plain/${COUNTED[0]}" --piles --seeds "$(seeds 250)" --keep-going --jobs "$jobs" &&
