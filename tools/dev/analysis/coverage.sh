@@ -8,12 +8,12 @@
 # time, and prints lines and branches; tools/dev/analysis/coverage_report.py says what is not
 # counted.  Fails below 95 % of the lines or 85 % of the branches.
 #
-#     tools/dev/analysis/coverage.sh [--folder build-coverage] [--seeds 200] [--functions]
+#     tools/dev/analysis/coverage.sh [--folder build-coverage] [--seeds 400] [--functions]
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 folder=$root/build-coverage
-seeds=200
+seeds=400
 report=()
 
 while [ $# -gt 0 ]; do
@@ -40,21 +40,22 @@ half=$((seeds / 2))
 wait $!
 "$locksim" --hash --seeds 1-5 --profile calm --seconds 30 >/dev/null
 "$locksim" --hash --seeds 1-20 --profile lose --seconds 20 >/dev/null
-"$locksim" --hash --seeds "1-$((seeds / 5))" --full >/dev/null
-groups=$((3 * seeds / 5))
+"$locksim" --hash --seeds "1-$((seeds / 10))" --full >/dev/null
+groups=$((3 * seeds / 10))
 "$locksim" --hash --group --seeds "1-$((groups / 2))" >/dev/null &
 "$locksim" --hash --group --seeds "$((groups / 2 + 1))-$groups" >/dev/null
 wait $!
+"$locksim" --hash --floods --profile calm >/dev/null
 "$locksim" --hash --piles >/dev/null &
 "$locksim" --hash --zookeeper --seeds "1-$seeds" >/dev/null
-"$locksim" --hash --disasters --seeds "1-$half" >/dev/null
+"$locksim" --hash --disasters --seeds "1-$((seeds / 4))" >/dev/null
 wait $!
 "$locksim" --rounds >/dev/null
 "$locksim" --latencies >/dev/null
 "$locksim" --fail-overs --count 1 >/dev/null
 
-echo "$seeds seeds with faults, 5 calm ones, 20 that lose an answer, $((seeds / 5)) full ones," \
-    "$groups groups, $half disasters, $seeds with ZooKeeper's clients, the piles, and three" \
-    "experiments:"
+echo "$seeds seeds with faults, 5 calm ones, 20 that lose an answer, $((seeds / 10)) full ones," \
+    "$groups groups, $((seeds / 4)) disasters, $seeds with ZooKeeper's clients, the piles," \
+    "the floods, and three experiments:"
 exec "$root/tools/dev/analysis/coverage_report.py" "$folder" "$root" \
     --lines 95 --branches 85 "${report[@]}"

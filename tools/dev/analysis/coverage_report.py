@@ -24,7 +24,7 @@ What the simulator leaves out, and what tests it instead:
   - wrong secrets, other principals' sessions, and requests that no library sends:
     core/test_access.c, core/test_session.c, process/test_access.py, process/test_hostile.py;
   - valid but senseless replies: engine/test_engine.c;
-  - credentials: core/test_credentials.c;
+  - malformed and unprotected credentials: core/test_credentials.c;
   - founders with wrong members: the transcripts founding_*, process/test_founding.py;
   - an arena with so many holes that it is compacted: paxos/test_memory.c;
   - connections that the client closes after 30 idle seconds: no test covers them.
