@@ -178,17 +178,23 @@ void service_warn_of_stalls(struct service *s, void (*warn)(void *context), void
     s->warn_context = context;
 }
 
-void extensions_before_entry(struct service *s)
+static void warn_of_stall(const struct service *s)
 {
     if (s->in_group && s->warn_of_stall != NULL && lease_group_pending(s->state).may_stall) {
         s->warn_of_stall(s->warn_context);
     }
 }
 
+void extensions_before_entry(struct service *s)
+{
+    warn_of_stall(s);
+}
+
 void extensions_refresh(struct service *s, const struct lease_command *command)
 {
     if (command->type == LEASE_CMD_GROUP) {
         group_refresh(s);
+        warn_of_stall(s); /* The same entry may have the next order. */
     }
 }
 

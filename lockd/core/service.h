@@ -88,7 +88,7 @@ struct service *service_new(const struct service_config *config,
                             const struct lease_allocator *allocator);
 void service_free(struct service *s);
 
-/* `warn` is called before each entry that may migrate a directory, and so take minutes to apply.
+/* `warn` is called before each order that may migrate a directory, and so take minutes to apply.
  * It must not influence the service, and may be NULL. */
 void service_warn_of_stalls(struct service *s, void (*warn)(void *context), void *context);
 

@@ -143,6 +143,32 @@ static void a_new_master_continues_a_large_move(void **state)
     pair_free(&p);
 }
 
+struct warning {
+    const struct service *service;
+    bool precedes_freeze;
+};
+
+static void on_warning(void *context)
+{
+    struct warning *w = context;
+    w->precedes_freeze |= lease_group_pending(service_state(w->service)).frozen == 0;
+}
+
+/* A second mover's announcement may share an entry with the first one's freeze. */
+static void a_warning_precedes_a_freeze_in_the_same_entry(void **state)
+{
+    (void)state;
+    struct pair p = group_start(1);
+    struct warning warning = {.service = p.east->replica[0].s};
+    service_warn_of_stalls(p.east->replica[0].s, on_warning, &warning);
+    const struct group_order announcement = {
+        .step = GROUP_ANNOUNCE, .peer = id_of(p.west), .name = word("d")};
+    send_order(p.east, OP_GROUP_ORDER, announcement);
+    order(p.east, freeze_of(p.west, GROUP_FREEZE_MS_DEFAULT));
+    assert_true(warning.precedes_freeze);
+    pair_free(&p);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -151,6 +177,7 @@ int main(void)
         cmocka_unit_test(a_failover_keeps_the_time_of_the_old_cell),
         cmocka_unit_test(expiries_wait_for_a_long_move),
         cmocka_unit_test(a_new_master_continues_a_large_move),
+        cmocka_unit_test(a_warning_precedes_a_freeze_in_the_same_entry),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
