@@ -180,7 +180,8 @@ def raise_in_bell(error: type, step: int) -> List[type]:
 
     def trace(frame: Any, event: str, _: object) -> Any:
         callers = [each.f_code.co_name for each, _ in traceback.walk_stack(frame)]
-        if event != "return" and "ring" in callers and next(steps) == step:
+        is_eventlets_timer = event == "call" and callers[0] == "_do_acquire"
+        if (is_eventlets_timer or event != "return" and "ring" in callers) and next(steps) == step:
             raised.append(error)
             raise error  # This also ends the tracing.
         return trace
@@ -195,10 +196,8 @@ def signals_in_the_hub_lose_no_wakeup(name: str) -> None:
         cell.exists(name)
         ended.append(True)
 
-    # No Python code can catch an error before its first statement, and eventlet survives only an
-    # exit there.
-    for error, first in ((SystemExit, 0), (TimeoutError, 0 if KIND == "gevent" else 2)):
-        for step in itertools.count(first):
+    for error in (SystemExit, TimeoutError):
+        for step in itertools.count():
             ended: List[bool] = []
             with contextlib.redirect_stderr(io.StringIO()):
                 raised = raise_in_bell(error, step)

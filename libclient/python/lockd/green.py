@@ -22,6 +22,8 @@ from lockd._native import ffi, lib
 
 # gevent raises LoopExit in a wait without a timer, because the bell doesn't keep its hub alive.
 SLEEP_MAX = 24 * 3600.0
+# A signal handler that raises in eventlet's hub can cost a wakeup, or the listener.
+_EVENTLET_SLEEP_MAX = 2.0
 _GEVENT_READ = 1
 _CALLS = 0  # The tag of the note that announces functions to spawn.
 
@@ -32,7 +34,7 @@ class Bell:
     def __init__(self, hub: Any) -> None:
         self.pid = os.getpid()
         self._inbox = ffi.gc(lib.inbox_new(), lib.inbox_free)
-        descriptor = lib.inbox_descriptor(self._inbox)
+        self._descriptor = descriptor = lib.inbox_descriptor(self._inbox)
         if descriptor < 0:
             raise OSError(ffi.errno, os.strerror(ffi.errno))
         self._waker = self._note(_CALLS)
@@ -164,8 +166,12 @@ class EventletBell(Bell):
         hub.add(hub.READ, descriptor, ring, lambda *_: None, None)
 
     def _event(self) -> Tuple[Callable[[float], object], Callable[[], None]]:
+        hub = self.hub(create=False)[0]
+        if self._descriptor not in hub.listeners[hub.READ]:
+            self._listen(hub, self._descriptor)
         semaphore = sys.modules["eventlet.semaphore"].Semaphore(0)
-        return lambda timeout: semaphore.acquire(timeout=timeout), semaphore.release
+        return (lambda timeout: semaphore.acquire(timeout=min(timeout, _EVENTLET_SLEEP_MAX)),
+                semaphore.release)
 
     def _spawn(self, function: Callable[[], object]) -> None:
         sys.modules["eventlet"].spawn_n(function)
