@@ -206,8 +206,15 @@ def test_sweeper_deletes_only_while_the_holder_does_nothing_else(endpoints, on_t
         assert cell.exists(name) == (way != "alone")
 
 
+async def wait_for_all(*awaitables):
+    futures = [asyncio.ensure_future(each) for each in awaitables]
+    await asyncio.wait(futures)
+    return [each.result() for each in futures]
+
+
+@pytest.mark.parametrize("join", [asyncio.gather, wait_for_all])
 @pytest.mark.parametrize("sibling", ["task", "executor"])
-def test_sweeper_beside_other_work_cant_hide_behind_a_task(endpoints, sibling):
+def test_sweeper_beside_other_work_cant_hide_behind_a_task(endpoints, sibling, join):
     async def work():
         async def sweep():
             try:
@@ -218,8 +225,8 @@ def test_sweeper_beside_other_work_cant_hide_behind_a_task(endpoints, sibling):
 
         swept = threading.Event()
         async with lockd.aio.connect(endpoints) as cell, cell.lock("delete/hidden"):
-            await asyncio.gather(sweep(), asyncio.to_thread(swept.wait) if sibling == "task" else
-                                 asyncio.get_running_loop().run_in_executor(None, swept.wait))
+            await join(sweep(), asyncio.to_thread(swept.wait) if sibling == "task" else
+                       asyncio.get_running_loop().run_in_executor(None, swept.wait))
 
     asyncio.run(work())
 

@@ -152,9 +152,10 @@ class Cell(Locks):
         block ends normally.  `lost` is set before the request leaves, and cleared again if the cell
         refuses the delete; after OutcomeUnknown the lock is over.  The lock belongs to the thread
         or task that entered its block or called acquire(), and to the tasks and calls of
-        asyncio.to_thread() that it has started since, while it waits for nothing else.  Any other
-        must pass `if_lock`.  This cell object's other waiters for an exclusive lock get it on a new
-        file.
+        asyncio.to_thread() that it has started since, while it waits for nothing else.  A task
+        that consists only of this call may run beside other awaited work, which then loses the
+        lock.  Any other caller must pass `if_lock`.  This cell object's other waiters for an
+        exclusive lock get it on a new file.
 
         With `recursive`, deletes a directory and everything in it.  That is atomic for up to 128
         nodes.  A larger tree takes several requests, each with the whole `timeout`, and after a

@@ -48,8 +48,20 @@ def acts_for(parent: object, child: Any) -> bool:
     if work is child and all(map(_is_of_a_library, between)):
         return True
     gathered = [each for future in between for each in getattr(future, "_children", ())]
+    gathered += [each for task in (*between, waiter) for each in _passed_to_wait(task)]
     return all(each in around or each.done() or waiter not in waiters(each)
                for each in (*asyncio.all_tasks(work.get_loop()), *gathered))
+
+
+def _passed_to_wait(task: Any) -> List[Any]:
+    """The futures for which a task waits in asyncio.wait().  They needn't be tasks."""
+    coroutine = task.get_coro() if hasattr(task, "get_coro") else None
+    while getattr(coroutine, "cr_frame", None) is not None:
+        running: Any = coroutine
+        if running.cr_code is sys.modules["asyncio"].wait.__code__:
+            return list(running.cr_frame.f_locals.get("fs", ()))
+        coroutine = running.cr_await
+    return []
 
 
 def _is_of_a_library(future: Any) -> bool:
