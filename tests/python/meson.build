@@ -4,7 +4,7 @@ python_tests = [
   'files', 'fork', 'green', 'group', 'inspect', 'lock_all', 'lockctl', 'locks', 'loss', 'manual',
   'mirror', 'native', 'nested', 'once', 'parsers', 'properties', 'recipes', 'register', 'session',
   'shop', 'testing', 'tree', 'types', 'watch', 'workers', 'writes', 'one_address',
-  'group_trouble', 'pipes',
+  'group_trouble', 'pipes', 'signals',
 ]
 # A child that is forked while other threads allocate may hang in AddressSanitizer, so these run
 # only without it.
@@ -15,6 +15,7 @@ python_fork_tests = [
 python_slow_tests = [
   'chaos', 'conformance', 'exit', 'green', 'group', 'loss', 'manual', 'mirror', 'native',
   'properties', 'recipes', 'shop', 'testing', 'workers', 'group_trouble', 'lock_all', 'types',
+  'signals',
 ]
 
 python_with_pytest = import('python').find_installation(modules: ['cffi', 'pytest'],

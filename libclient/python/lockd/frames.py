@@ -41,6 +41,11 @@ def is_entered_by_call() -> bool:
     return False
 
 
+def begins_with_statement(frame: FrameType) -> bool:
+    """Whether the frame is looking up the methods of a context manager."""
+    return dis.opname[frame.f_code.co_code[frame.f_lasti]] in (*_WITH, _WITH_BY_CALL[0])
+
+
 def callers() -> Callers:
     return {id(frame): (frame.f_code, frame.f_lasti)
             for frame in itertools.islice(_stack(), DEPTH_MAX)}

@@ -19,8 +19,8 @@ import os
 import sys
 import time
 import weakref
-from typing import (Any, ContextManager, Dict, Generic, Iterator, List, Optional, Protocol,
-                    Sequence, Tuple, TypeVar, Union, cast)
+from typing import (Any, Callable, ContextManager, Dict, Generic, Iterator, List, Optional,
+                    Protocol, Sequence, Tuple, TypeVar, Union, cast)
 
 from lockd import acquire, core, frames, tasks, waiting
 from lockd.errors import LockLost
@@ -123,6 +123,20 @@ class Holding:
         """Gives the locks back without waiting, because the program never got this object."""
         for lock in self._leave_all()[0]:
             acquire.give_up(lock)
+
+    def _finisher(self) -> Callable[[], None]:
+        """A function that completes a release which a signal handler interrupts after this call."""
+        firsts = [held._outer or held for held in self._members]
+        locks = [first._lock for first in firsts]
+
+        def finish() -> None:
+            self._abandon()
+            for held, first, lock in zip(self._members, firsts, locks):
+                if held is not first:
+                    held._give_up()
+                if lock is not None and not first._levels:
+                    first._finish_release(lock)
+        return finish
 
     def _leave_all(self) -> Tuple[List[acquire.Lock], Optional[LockLost]]:
         """The locks that are to be released, and why one was lost before."""
@@ -271,11 +285,11 @@ class Grant(Holding, core.Holder):
     def _leave(self) -> Optional[acquire.Lock]:
         """Ends this level.  Returns the lock if it is to be released now.  Raises LockLost."""
         lost, problem, first = self.lost.is_set(), self._loss(), self._outer or self
-        try:
-            self._unreleased.pop()
+        try:  # Without a call, no signal handler runs between the two.
+            del self._unreleased[-1]
+            del self._levels[-1]
         except IndexError:
             return None
-        self._levels.pop()
         if self is not first:
             self._give_up()
         if lost or first._deleted:
@@ -294,6 +308,14 @@ class Grant(Holding, core.Holder):
             lock.session.holders.discard(first)
         first._set_lost()  # For code that still works under it.
         return lock
+
+    def _finish_release(self, lock: acquire.Lock) -> None:
+        """The last level has ended.  A lost lock still waits for its lock-delay."""
+        if self._lock is None or not self.lost.is_set() or self._is_delaying is False:
+            self._lock = None
+            lock.session.holders.discard(self)
+            self._set_lost()
+            acquire.give_up(lock)
 
     def _give_up_later(self) -> None:
         """After a loss, the program needs the margin to stop, and its requests the lock-delay to

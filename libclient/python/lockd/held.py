@@ -14,6 +14,7 @@ from lockd import acquire, core, waiting
 from lockd.errors import LockLost, Unavailable
 from lockd.grant import Grant, Grants, Holding, current_user
 from lockd.threads import Link, must_not_wait
+from lockd.unwinding import finished_anyway
 from lockd.values import Content, content_of
 
 B = TypeVar("B", bound="Block")
@@ -69,19 +70,18 @@ class Block(Holding):
 
         Raises: LockLost if it was lost meanwhile, and Unavailable if a cell of a group refuses the
         release until the timeout."""
-        locks, lost = self._leave_all()
-        problem = None
-        if must_not_wait():
-            for lock in locks:
-                acquire.give_up(lock)
-        elif locks:
-            try:
-                deadline = core.Deadline(self._link.options.timeout)
-                problem = self._link.run(acquire.release(locks, deadline))
-            except BaseException:  # A signal may have come before it began.
+        problem, finish = None, self._finisher()
+        try:
+            locks, lost = self._leave_all()
+            if must_not_wait():
                 for lock in locks:
                     acquire.give_up(lock)
-                raise
+            elif locks:
+                deadline = core.Deadline(self._link.options.timeout)
+                problem = self._link.run(acquire.release(locks, deadline))
+        except BaseException:  # A signal may have come before the release began.
+            finish()
+            raise
         problem = lost or problem
         if problem is not None:
             raise problem
@@ -98,6 +98,7 @@ class Block(Holding):
         self._enter()
         return self
 
+    @finished_anyway
     def __exit__(self, kind: Optional[Type[BaseException]], error: Optional[BaseException],
                  trace: Optional[TracebackType]) -> None:
         """Raises: LockLost."""

@@ -11,6 +11,7 @@ from lockd.decorator import Decorated, F, Unrelated
 from lockd.held import Block, Held, HeldAll, Term
 from lockd.request import Name, Names, RequestBase, Wanted, flatten, take
 from lockd.threads import Link
+from lockd.unwinding import finished_anyway
 from lockd.values import Content, content_of
 
 if TYPE_CHECKING:
@@ -73,6 +74,7 @@ class Request(RequestBase[B]):
             self._free()
             raise
 
+    @finished_anyway
     def __exit__(self, kind: Optional[Type[BaseException]], error: Optional[BaseException],
                  trace: Optional[TracebackType]) -> None:
         """Raises: LockLost."""
@@ -117,6 +119,16 @@ class Request(RequestBase[B]):
             with Request[B](self._cell, wanted, self._on_lost) as held:
                 return decorated.finished(decorated.call(held, arguments, named))
         return decorated.wrap(locked)
+
+    def _finisher(self) -> Callable[[], None]:
+        held = self._ending_block()
+        finish_release = held._finisher()
+
+        def finish() -> None:
+            finish_release()
+            self._levels.pop(held, None)
+            self._free()
+        return finish
 
     def _ask(self) -> B:
         link, wanted = self._cell(), self._wanted

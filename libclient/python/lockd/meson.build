@@ -27,7 +27,7 @@ foreach file : [
   'files.py', 'frames.py', 'grant.py', 'green.py', 'health.py', 'held.py', 'jobs.py', 'lockctl.py',
   'locks.py', 'mirror.py', 'names.py', 'operations.py', 'options.py', 'pipes.py', 'py.typed',
   'registration.py', 'request.py', 'results.py', 'session.py', 'streams.py', 'tasks.py',
-  'threads.py', 'tree.py', 'values.py', 'waiting.py', 'writes.py', 'written.py',
+  'threads.py', 'tree.py', 'unwinding.py', 'values.py', 'waiting.py', 'writes.py', 'written.py',
 ]
   python_package += import('fs').copyfile(file, install: true, install_dir: python_dir)
 endforeach

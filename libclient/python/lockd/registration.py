@@ -10,11 +10,13 @@ from types import TracebackType
 from typing import Callable, Optional, Type
 
 from lockd import waiting
+from lockd._native import ffi, lib
 from lockd.core import Deadline
 from lockd.ephemeral import POLL, Node, RegistrationBase
 from lockd.errors import Error
 from lockd.streams import Watch
 from lockd.threads import Link
+from lockd.unwinding import finished_anyway
 from lockd.values import Change, Content, Stat
 
 _log = logging.getLogger("lockd")
@@ -72,9 +74,23 @@ class Registration(RegistrationBase):
     def __enter__(self) -> Registration:
         return self
 
+    @finished_anyway
     def __exit__(self, kind: Optional[Type[BaseException]], error: Optional[BaseException],
                  trace: Optional[TracebackType]) -> None:
         self.close()
+
+    def _finisher(self) -> Callable[[], None]:
+        handle = self._handle
+
+        def finish() -> None:
+            if self._pid == os.getpid():
+                self._end()
+                self._watch.close()
+                self._handle = None
+                if handle is not None and handle.is_open:
+                    lib.lockd_close_async(handle.owned.pointer, lib.LOCKD_FOR_EVER, ffi.NULL,
+                                          ffi.NULL)
+        return finish
 
     def _attend(self) -> None:
         """What the registration's thread does."""

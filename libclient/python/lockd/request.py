@@ -277,11 +277,15 @@ class RequestBase(Generic[B]):
             raise Invalid(f"{self._wanted}: the lock wasn't acquired{by}; call acquire() first")
         return held
 
-    def _to_exit(self) -> B:
+    def _ending_block(self) -> B:
         """The lock of the block that ends, which may have begun on a different thread."""
         blocks = {held: user for held, (user, is_block) in self._levels.copy().items() if is_block}
         if not blocks:
             return self._to_release()
-        held = ([each for each in blocks if blocks[each] is current_user()] or list(blocks))[-1]
-        del self._levels[held]
+        return ([each for each in blocks if blocks[each] is current_user()] or list(blocks))[-1]
+
+    def _to_exit(self) -> B:
+        """Like _ending_block(), and forgets that block."""
+        held = self._ending_block()
+        self._levels.pop(held, None)
         return held
