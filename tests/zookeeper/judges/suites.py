@@ -62,6 +62,19 @@ def run_pytest(files, left_out, only, **environment):
 
 # ------------------------------------------------------------------- Python
 
+DROP_AFTER_WRITE = """
+        from kazoo.exceptions import ConnectionDropped
+        submit = self.client._connection._submit
+
+        def submit_and_drop(request, *arguments):
+            submit(request, *arguments)
+            if getattr(request, "path", "").endswith(path):
+                raise ConnectionDropped("Connection dropped: Testing")
+
+        self.client._connection._submit = submit_and_drop
+"""
+
+
 def kazoo(only):
     without_server = ["test_connection_timeout", "test_invalid_hostname", "test_utils.py"]
     refused_by_lockd = ["TestReconfig", "test_sasl.py", "TestReadOnlyMode"]
@@ -71,6 +84,12 @@ def kazoo(only):
     test = pathlib.Path("kazoo/tests/test_lock.py")
     wait = " " * 16 + "while self.active_thread"
     test.write_text(test.read_text().replace(f"{wait}:", f"{wait} == contender:"))
+    # test_connection_dropped fails if its write is answered before its thread has queued the drop.
+    # Makes the connection's thread drop the connection as soon as it has sent the write.
+    test = pathlib.Path("kazoo/tests/test_connection.py")
+    write = " " * 8 + "result = self.client.set_async(path, b'a' * 1000 * 1024)\n"
+    drop = " " * 8 + "self.client._call(_CONNECTION_DROP, None)\n"
+    test.write_text(test.read_text().replace(write + drop, DROP_AFTER_WRITE + write))
     # These tests run beside others and never retry, so a stall must not depose the master.
     return run_pytest(["kazoo/tests"], without_server + refused_by_lockd, only,
                       PATH=PATH_WITHOUT_JVM, ZOOKEEPER_CLASSPATH="unused",
