@@ -32,7 +32,7 @@ def raise_at(step, raised):
 
 
 def interrupt_each_step(manager):
-    """Yields after each block, whose end is interrupted one step later than that of the last."""
+    """Runs one block for each step of its exit, and interrupts that step.  Yields after each."""
     for step in itertools.count():
         raised = []
         try:
