@@ -39,7 +39,9 @@ class _Watch:
         assert event["kind"] != "gap", event
         if event["revision"] == self.revision and self.repeated < self.received:
             first = len(self.events) - self.received
-            assert event == self.events[first + self.repeated], (event, self.events[first:])
+            earlier = self.events[first + self.repeated]
+            # `more` depends on how far the master had read, so it isn't part of the change.
+            assert {**event, "more": None} == {**earlier, "more": None}, (event, earlier)
             self.repeated += 1
             return
         self.received = self.received + 1 if self.revision == event["revision"] else 1
