@@ -89,7 +89,10 @@ def _() -> None:
 def _() -> None:
     done = run(*RUN, "turns", "--only", "^locks, close", "--size", 1000, "--no-tenth",
                "--replicas", 1, "--master-lease-ms", 60000, timeout=100)
-    assert re.search(rb"^\| locks, close +\| +1,000 \| +[1-9]", done.stdout, re.MULTILINE), done
+    assert re.search(rb"^\| locks, close +\| +1,000 \| +\d+ \|", done.stdout, re.MULTILINE), done
+    # The table has whole milliseconds, and a turn may be shorter.
+    turns = re.search(rb"piling_ms=([\d.]+), ending_ms=\[([\d.]+)\]", done.stderr)
+    assert turns and min(map(float, turns.groups())) > 0, done
 
 
 @case("the benchmark of catching up adds one replica after another", seconds=120)
