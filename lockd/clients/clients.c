@@ -307,10 +307,11 @@ void clients_pause(struct clients *all, bool paused)
 
 /* Each turn has a fixed cost.  With many active clients, a few requests arrive at any moment.
  * Without a delay each turn would handle only those, and all clients would wait longer.  With
- * few active clients there is no delay. */
-void clients_gather(struct ev_loop *loop, uint32_t active)
+ * few active clients there is no delay.  Those that wait for replies don't count: a delay would
+ * gather nothing from them, but hold up the votes that their replies need. */
+void clients_gather(struct ev_loop *loop, uint32_t ready)
 {
-    uint32_t delay_us = active < CLIENTS_CROWD ? 0 : active * CLIENTS_GATHER_US;
+    uint32_t delay_us = ready < CLIENTS_CROWD ? 0 : ready * CLIENTS_GATHER_US;
     if (delay_us > CLIENTS_GATHER_MAX_US) {
         delay_us = CLIENTS_GATHER_MAX_US;
     }
@@ -329,14 +330,16 @@ void clients_flush(struct clients *all)
     }
     const uint64_t now_ms = clock_boottime_ms();
     clients_balance(all, now_ms);
-    uint32_t active = 0;
+    uint32_t active = 0, ready = 0;
     for (uint32_t i = 0; i < all->workers_count; i++) {
         if (!all->workers[i].threaded) {
-            active += conns_active_clients(all->workers[i].conns, now_ms);
+            const struct crowd_count count = conns_crowd(all->workers[i].conns, now_ms);
+            active += count.active;
+            ready += count.ready;
             conns_polling(all->workers[i].conns, now_ms);
         }
     }
-    clients_gather(all->loop, active);
+    clients_gather(all->loop, ready);
     all->crowd = active >= CLIENTS_CROWD;
 }
 

@@ -23,10 +23,10 @@
  * is CLIENTS_REPLIES_BYTES behind, or it would overflow a connection before it noticed that the
  * client is slow.
  *
- * With CLIENTS_CROWD active clients, turns are delayed a little.  Each turn has a fixed cost, so
- * larger turns shorten the wait for all.  The number of requests in a turn would be a bad trigger,
- * because it is small exactly when turns should be rarer.  So would the load, because 16 clients
- * keep a master as busy as 256.
+ * With CLIENTS_CROWD ready clients (crowd.h), turns are delayed a little.  Each turn has a fixed
+ * cost, so larger turns shorten the wait for all.  The number of requests in a turn would be a bad
+ * trigger, because it is small exactly when turns should be rarer.  So would the load, because 16
+ * clients keep a master as busy as 256.
  */
 #ifndef LOCKD_CLIENTS_CLIENTS_H
 #define LOCKD_CLIENTS_CLIENTS_H
@@ -44,9 +44,9 @@ enum {
     /* New connections that a full worker's thread has yet to take.  Each has a descriptor, and only
      * the thread makes room for it. */
     CLIENTS_ACCEPTS_MAX = 4,
-    /* With this many active clients, turns are delayed: see clients_gather(). */
+    /* With this many ready clients, turns are delayed: see clients_gather(). */
     CLIENTS_CROWD = 50,
-    CLIENTS_GATHER_US = 4,        /* Delay between turns for each active client. */
+    CLIENTS_GATHER_US = 4,        /* Delay between turns for each ready client. */
     CLIENTS_GATHER_MAX_US = 1000, /* The longest delay between turns. */
     CLIENTS_BALANCE_MS = 100, /* Interval for comparing the load with the following limits. */
     CLIENTS_IDLE_MS = 1000,   /* Threads end when there was little to do for this long. */
@@ -67,7 +67,7 @@ void clients_accept(struct clients *all, const struct conn_accepted *accepted);
 /* True if descriptors could run out unless new connections wait for a thread. */
 bool clients_are_busy(const struct clients *all);
 
-/* True while enough clients are active that the loop's turns are delayed. */
+/* True while enough clients are active that the loop's turns may be delayed. */
 bool clients_are_crowd(const struct clients *all);
 
 /* The port to which the client has connected or is forwarded: its number, and its principal. */

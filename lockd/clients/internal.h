@@ -182,8 +182,8 @@ void places_free(struct clients *all);
 
 /* clients.c */
 
-/* Sets how long a loop that reads this many active clients waits between its turns. */
-void clients_gather(struct ev_loop *loop, uint32_t active);
+/* Sets how long a loop that reads this many ready clients waits between its turns. */
+void clients_gather(struct ev_loop *loop, uint32_t ready);
 
 /* Returns the callbacks for the connections of a worker that has no thread. */
 struct conns_handler worker_inline_handler(struct worker *w);

@@ -153,7 +153,7 @@ static void on_prepare(struct ev_loop *loop, ev_prepare *prepare, int events)
         wakeup_signal(&w->wake); /* The next turn begins at once. */
         clients_gather(loop, 0);
     } else {
-        clients_gather(loop, conns_active_clients(w->conns, now_ms));
+        clients_gather(loop, conns_crowd(w->conns, now_ms).ready);
     }
     conns_polling(w->conns, now_ms);
     if (atomic_load(&w->stop_requested)) {

@@ -30,7 +30,7 @@ foreach unit : [
   ['lockd/os', shell_lib, ['channel', 'headroom', 'large_pages', 'polling', 'shell', 'sockets']],
   ['lockd/cells', shell_lib, ['routes']],
   ['lockd/clients', shell_lib,
-   ['clients', 'conn', 'conn_buffers', 'conn_forward', 'conn_window', 'message_copy']],
+   ['clients', 'conn', 'conn_buffers', 'conn_forward', 'conn_window', 'crowd', 'message_copy']],
   ['lockd/gateway', shell_lib, ['gateway', 'group', 'member', 'reads', 'txn', 'watch']],
   ['lockd/core', [service_lib, lease_lib, paxos_lib],
    ['access', 'backlog', 'cache', 'cache_bounds', 'cache_commands', 'cache_lease', 'cache_model',

@@ -555,6 +555,11 @@ bool conns_resume(struct conns *all)
     return all->requests;
 }
 
+struct crowd_count conns_crowd(struct conns *all, uint64_t now_ms)
+{
+    return crowd_count(&all->crowd, now_ms);
+}
+
 bool conns_has_deferred(const struct conns *all)
 {
     LIST_FOR_EACH(c, &all->held, struct conn, held_at) {

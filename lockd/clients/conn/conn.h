@@ -56,6 +56,7 @@
 #include "libclient/shared/tls/credential.h"
 #include "libclient/shared/tls/tls.h"
 #include "libclient/shared/wire/wire.h"
+#include "lockd/clients/crowd.h"
 #include "lockd/config/address.h"
 #include "lockd/os/certificates.h"
 #include "lockd/config/config.h"
@@ -98,7 +99,6 @@ enum {
     CONN_RESERVED_THREAD = 8, /* And so many for each of io_threads. */
     CONN_LOCAL_SPARE = 16,    /* Connections beyond clients_max, for the local socket. */
     CONN_SWEEP_MS = 500,      /* Interval between checks of the deadlines. */
-    CONN_ACTIVE_MS = 10,      /* Interval in which conns_active_clients() counts clients. */
     CONN_SUBJECT_MAX = 1024,
     CONN_PORTS_MAX = 16,
     CONN_PORT_PEERS = CONN_PORTS_MAX - 1, /* The port of links. */
@@ -304,8 +304,7 @@ void conns_polling(struct conns *all, uint64_t now_ms);
  * replies.  Never goes back. */
 uint64_t conns_heard_ms(struct conns *all);
 
-/* The number of clients that sent something in the previous interval of CONN_ACTIVE_MS. */
-uint32_t conns_active_clients(struct conns *all, uint64_t now_ms);
+struct crowd_count conns_crowd(struct conns *all, uint64_t now_ms);
 
 /* Continues to read paused connections, as long as the turn has time for clients.  True: this
  * brought requests. */

@@ -143,7 +143,7 @@ struct conn {
     size_t shared_unsent;     /* Unsent bytes in all pieces. */
     struct tag_list tags;     /* Of the outstanding requests. */
     uint64_t active_ms;       /* When bytes were last received or sent. */
-    uint64_t active_interval; /* The last one in which conns_active_clients() counted it. */
+    struct crowd_member in_crowd;
     /* When the unfinished line, or the handshake, began; 0: there is none. */
     uint64_t line_ms;
     uint64_t blank_ms;        /* When a blank last showed the progress of a long line. */
@@ -207,8 +207,7 @@ struct conns {
     uint32_t deferred_count;
     uint64_t mark_ms; /* See heard.c. */
     uint32_t marked_count;
-    uint64_t active_interval;             /* The current interval of CONN_ACTIVE_MS. */
-    uint32_t active_count, active_before; /* Clients read in this and in the previous one. */
+    struct crowd crowd;
     bool paused;
     uint64_t polls_ms[CONN_POLLS]; /* When the last polls began; the oldest comes next. */
     uint32_t poll, readable;       /* Next in polls_ms; connections that the last poll named. */

@@ -271,6 +271,7 @@ static void on_sent(struct conn *c, ssize_t sent, uint64_t now_ms)
     }
     if (sent > 0) {
         c->active_ms = now_ms;
+        crowd_on_output(&c->all->crowd, &c->in_crowd);
     }
     update_slow(c, /* after_send= */ true);
     if (conn_unsent(c) == 0) {

@@ -55,29 +55,6 @@ static bool must_wait_for_turn(const struct conn *c)
            bytes > CONN_SMALL_INPUT;
 }
 
-/* ----------------------------------------------------------- active clients */
-
-uint32_t conns_active_clients(struct conns *all, uint64_t now_ms)
-{
-    const uint64_t active_interval = now_ms / CONN_ACTIVE_MS;
-    if (active_interval != all->active_interval) {
-        all->active_before =
-            active_interval == all->active_interval + 1 ? all->active_count : 0;
-        all->active_count = 0;
-        all->active_interval = active_interval;
-    }
-    return all->active_before;
-}
-
-static void count_reader(struct conn *c, uint64_t now_ms)
-{
-    conns_active_clients(c->all, now_ms);
-    if (c->active_interval != c->all->active_interval && !conn_is_link(c)) {
-        c->active_interval = c->all->active_interval;
-        c->all->active_count++;
-    }
-}
-
 /* ---------------------------------------------------------------- receiving */
 
 /* Returns where to put the next input: after the unfinished line, or else into `shared`, which
@@ -138,7 +115,9 @@ void conn_on_received(struct conn *c, char *at, ssize_t got)
      * request that asks for it. */
     const uint64_t now_ms = conns_read_at(c->all);
     c->active_ms = now_ms;
-    count_reader(c, now_ms);
+    if (!conn_is_link(c)) {
+        crowd_on_input(&c->all->crowd, &c->in_crowd, now_ms);
+    }
     if (c->in_size == 0) {
         conn_handle_input(c, now_ms, at, (size_t)got);
     } else {
