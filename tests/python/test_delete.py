@@ -212,7 +212,46 @@ async def wait_for_all(*awaitables):
     return [each.result() for each in futures]
 
 
-@pytest.mark.parametrize("join", [asyncio.gather, wait_for_all])
+async def take_as_completed(*awaitables):
+    for each in asyncio.as_completed(awaitables):
+        await each
+
+
+async def take_from_queue(*awaitables):
+    done = asyncio.Queue()
+    futures = [asyncio.ensure_future(each) for each in awaitables]
+    for each in futures:
+        each.add_done_callback(done.put_nowait)
+    for _ in futures:
+        (await done.get()).result()
+
+
+async def wait_in_generator(*awaitables):
+    async def results():
+        yield await wait_for_all(*awaitables)
+
+    return [each async for each in results()]
+
+
+JOINS = [asyncio.gather, wait_for_all, take_as_completed, take_from_queue, wait_in_generator]
+
+
+@pytest.mark.parametrize("join", JOINS)
+def test_sweeper_may_delete_once_the_other_work_has_ended(endpoints, join):
+    async def work():
+        async def sweep():
+            await asyncio.wait([job])
+            await cell.delete("delete/last")
+
+        async with lockd.aio.connect(endpoints) as cell, cell.lock("delete/last") as held:
+            job = asyncio.get_running_loop().run_in_executor(None, int)
+            await join(sweep(), job)
+            assert held.lost.is_set()
+
+    asyncio.run(work())
+
+
+@pytest.mark.parametrize("join", JOINS)
 @pytest.mark.parametrize("sibling", ["task", "executor"])
 def test_sweeper_beside_other_work_cant_hide_behind_a_task(endpoints, sibling, join):
     async def work():

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import gc
 import sys
 import time
 from typing import Any, Iterator, List, Optional
@@ -48,20 +49,25 @@ def acts_for(parent: object, child: Any) -> bool:
     if work is child and all(map(_is_of_a_library, between)):
         return True
     gathered = [each for future in between for each in getattr(future, "_children", ())]
-    gathered += [each for task in (*between, waiter) for each in _passed_to_wait(task)]
+    gathered += [each for task in (*between, waiter) for each in _candidates(task)]
     return all(each in around or each.done() or waiter not in waiters(each)
                for each in (*asyncio.all_tasks(work.get_loop()), *gathered))
 
 
-def _passed_to_wait(task: Any) -> List[Any]:
-    """The futures for which a task waits in asyncio.wait().  They needn't be tasks."""
-    coroutine = task.get_coro() if hasattr(task, "get_coro") else None
-    while getattr(coroutine, "cr_frame", None) is not None:
-        running: Any = coroutine
-        if running.cr_code is sys.modules["asyncio"].wait.__code__:
-            return list(running.cr_frame.f_locals.get("fs", ()))
-        coroutine = running.cr_await
-    return []
+def _candidates(task: Any) -> List[Any]:
+    """Futures that may wake a task, besides the one that it awaits.  They needn't be tasks."""
+    asyncio = sys.modules["asyncio"]
+    awaited: Any = task.get_coro() if hasattr(task, "get_coro") else None
+    while (getattr(awaited, "cr_frame", None) is not None and
+           awaited.cr_code is not asyncio.Queue.get.__code__):
+        if awaited.cr_code is asyncio.wait.__code__:
+            return list(awaited.cr_frame.f_locals.get("fs", ()))
+        awaited = awaited.cr_await
+    if awaited is None or type(awaited).__name__ == "FutureIter":
+        return []
+    # A queue, as in as_completed(), doesn't know who feeds it, and a generator hides what it
+    # awaits.  This search is too slow for the usual cases above.
+    return [each for each in gc.get_objects() if issubclass(type(each), asyncio.Future)]
 
 
 def _is_of_a_library(future: Any) -> bool:
