@@ -169,6 +169,7 @@ def _() -> None:
         first = admin.call("node.create", name=FOLDER, kind="directory")["stat"]["instance"]
         admin.call("node.set_acl", name=FOLDER, read="users", write="users", change="admins")
         admin.call("node.set_acl", name="/ls/local", read="admins", write="admins")
+        admin.close()  # On a slow machine, the two runs outlast the deadline of an idle connection.
         for names, watchers_each in ((128, 0.5), (32, 2)):
             result = bench_until(lambda result: result["ops"] >= 2000, "app", "--clients", "16",
                                  "--names", names, *target(cell))
