@@ -244,6 +244,8 @@ static void read_row(struct pages *p, const uint8_t data[STORE_PAGE], struct pag
         row->intact = c[2].number == store_sum_meta(row->id, row->value);
     } else if (row->tree == TREE_LOG) {
         row->intact = c[3].number == store_sum_log(row->id, row->number, row->value);
+    } else if (row->key.size > PAXOS_CURSOR_MAX) {
+        row->intact = false; /* No such key is written, whatever the checksum says. */
     } else {
         row->intact = c[3].number == store_sum_state(row->key, row->value) ||
                       (row->value.size == 0 && c[3].number == store_sum_missing(row->key));
