@@ -184,8 +184,11 @@ void lease_salvage_scan(struct lease_salvage *s, const struct lease_row *row)
     } else if (key.kind == RECORD_NODE) {
         raise_to(&s->least.instances, key.id);
         raise_to(&s->least.revision, read_node_head(row->value).revision);
-    } else if (key.kind == RECORD_CLAIM || key.kind == RECORD_OPENER) {
-        raise_to(key.kind == RECORD_CLAIM ? &s->least.claims : &s->least.openers, key.sub);
+    } else if (key.kind == RECORD_CLAIM) {
+        raise_to(&s->least.claims, key.sub);
+        raise_to(&s->least.revision, 1); /* A waiter may be granted, and 0 is no token. */
+    } else if (key.kind == RECORD_OPENER) {
+        raise_to(&s->least.openers, key.sub);
     } else if (key.kind == RECORD_QUOTA) {
         raise_to(&s->least.instances, key.id > key.sub ? key.id : key.sub);
     } else if (key.kind == RECORD_TIMER) {

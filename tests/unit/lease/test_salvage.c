@@ -153,6 +153,25 @@ static void test_any_rows_may_be_lost(void **state)
     lease_free(old);
 }
 
+/* The waiter's grant needs a token, although no other row may show a revision. */
+static void test_a_waiter_may_survive_alone(void **state)
+{
+    (void)state;
+    struct heap heap = heap_new();
+    struct lease_state *old = state_new(&heap, LEASE_LIMITS_DEFAULT);
+    must(old, open_session(A));
+    must(old, open_session(B));
+    must(old, acquire(A, 1, "", LEASE_EXCLUSIVE));
+    assert_int_equal(apply(old, acquire(B, 1, "", LEASE_EXCLUSIVE)).rc, LEASE_WAITING);
+    for (uint64_t rows = 0; rows < 1 << 8; rows++) {
+        struct damage d = {.rows = rows, .no_history = true};
+        struct lease_state *l = salvaged(&heap, old, &d, /* later= */ NULL);
+        assert_true(has(l, "") && lease_counts(l).waiting == 0);
+        lease_free(l);
+    }
+    lease_free(old);
+}
+
 static void test_lost_directories_come_back(void **state)
 {
     (void)state;
@@ -261,6 +280,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_any_rows_may_be_lost),
+        cmocka_unit_test(test_a_waiter_may_survive_alone),
         cmocka_unit_test(test_lost_directories_come_back),
         cmocka_unit_test(test_a_lost_directory_that_was_implicit_comes_back),
         cmocka_unit_test(test_successors_of_lost_files_are_closed),
