@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """daemon_clients.py -- clients of every kind of identity, and what each may receive."""
 
+import base64
 import collections
 import contextlib
 import json
@@ -303,6 +304,8 @@ class Client:
                 "the status must be hidden")
         if self.standing == PRIVILEGED or self.may_gain_rights:
             return
+        if self.identity.certificate == "replica" and is_question(method, params):
+            return
         assert method not in FOR_OPERATORS, "it isn't an operator"
         # Only the connection of a cache can acknowledge for it, and others are ignored.
         assert method == "cache.ack" or params.get("session") not in self.vault.sessions
@@ -324,6 +327,12 @@ class Client:
                     key[:16] for key in self.vault.sessions}, "these are another principal's"
                 lists = [one["locks"] for one in result["sessions"]]
             assert method == "cell.status" or not any(lists), "it may read no lock"
+
+
+def is_question(method, params):
+    """As group_is_question(): a replica of any cell may ask whether that is still in the group."""
+    order = base64.b64decode(params.get("content_base64", "")) if method == "group.query" else b""
+    return order[:2] == b"\1\2" and any(order[10:18])
 
 
 def number_of(params):
