@@ -99,7 +99,7 @@ def _array(number):
     """Adds one column after the other.  A set of rows is a mask of bits."""
     chooser = random.Random(number)
     hardest_first = sorted(SETTINGS, key=lambda name: len(SETTINGS[name]) == 2 and name != "crl")
-    for _ in range(100):
+    for _ in range(1000):  # An array takes dozens of attempts, and some over a hundred.
         masks = {}  # (setting, value): its rows.
         if all(_add_column(chooser, name, masks) for name in hardest_first):
             return {name: [value for place in range(ROWS) for value in values
