@@ -211,6 +211,19 @@ static bool is_joining(const struct cell *joiner)
     return false;
 }
 
+/* The group may have opened a map without the cell, but only in cells that are lost by now. */
+static bool is_known_to_survivor(const struct cell *lost)
+{
+    const struct group *g = lost->group;
+    for (const struct cell *c = g->cells; c < g->cells + CELLS_MAX; c++) {
+        if (machine_of(c)->role == MACHINE_CURRENT && c->report.membership == GROUP_MEMBER &&
+            group_cell_by_id(lease_group_map(c->state), lost->id) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Unless the faults pause, the mover may die at any step.  Returns true if it has succeeded. */
 static bool run_command(struct group *g, struct mover_goal goal)
 {
@@ -220,7 +233,8 @@ static bool run_command(struct group *g, struct mover_goal goal)
     for (struct cell *c = g->cells; c < g->cells + CELLS_MAX; c++) {
         /* The map of an old backup may lead the mover to any earlier cell. */
         if (machine_of(c)->role == MACHINE_DECLARED &&
-            (disasters_is_member(c) || is_joining(c) || goal.no_survivor)) {
+            (disasters_is_member(c) || is_joining(c) || goal.no_survivor ||
+             (g->repaired && is_known_to_survivor(c)))) {
             stop(c);
             g->disasters->holds_declared = true;
         }
@@ -371,6 +385,7 @@ static void restore_group(struct group *g)
             restore(g, &set->of[site], group_backup, site, current_at(free_address(g)));
         }
     }
+    g->disasters->restores_group = true;
     g->disasters->needs_no_survivor = group_backup == 0;
 }
 
@@ -410,6 +425,10 @@ static bool has_cell_of_group_backup(const struct group *g)
 static bool attempt(struct group *g)
 {
     const struct cell *survivor = any_survivor(g);
+    /* A lost cell may have come back, and finished the removal of the last survivor. */
+    if (survivor == NULL && !g->disasters->restores_group) {
+        restore_group(g);
+    }
     const struct mover_goal none_lost = {.kind = MOVER_SHOW,
                                          .no_survivor = g->disasters->needs_no_survivor};
     /* By mistake, the operator names no survivor, so the mover starts from a backup's map.  With a
@@ -427,6 +446,7 @@ static void recover(struct group *g, uint32_t attempts)
     for (uint32_t i = 0; i < attempts; i++) {
         group_run_for(g, any_duration_us(g) / 2);
         if (attempt(g) && unquiet(g) == NULL) {
+            g->disasters->restores_group = false;
             return;
         }
     }
@@ -437,6 +457,7 @@ static void recover(struct group *g, uint32_t attempts)
                    movers_failure(g));
     }
     group_run_until(g, unquiet, QUIET_WITHIN_S);
+    g->disasters->restores_group = false;
     pause_faults(g, false);
 }
 

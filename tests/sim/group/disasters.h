@@ -53,6 +53,7 @@ struct disasters {
     struct machine machines[CELLS_MAX];
     struct backup_set backups[BACKUPS_MAX];
     bool holds_declared; /* No declared cell starts, because a command has yet to begin its wait. */
+    bool restores_group; /* The operator is restoring all cells, and so expects no survivor. */
     bool needs_no_survivor; /* All cells were last restored from separate backups. */
 
     /* These belong to the checks. */
