@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import inspect
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -266,6 +267,66 @@ def test_sweeper_beside_other_work_cant_hide_behind_a_task(endpoints, sibling, j
         async with lockd.aio.connect(endpoints) as cell, cell.lock("delete/hidden"):
             await join(sweep(), asyncio.to_thread(swept.wait) if sibling == "task" else
                        asyncio.get_running_loop().run_in_executor(None, swept.wait))
+
+    asyncio.run(work())
+
+
+def bare(cell, method):
+    """The method without the wrapper of documented.py, which would count as the program's code."""
+    return inspect.unwrap(getattr(type(cell), method)).__get__(cell)
+
+
+class Awaitable:
+    def __init__(self, function):
+        self.function = function
+
+    def __await__(self):
+        return self.function().__await__()
+
+
+def in_a_generator(function):
+    async def steps():
+        yield await function()
+
+    return steps().__anext__()
+
+
+@pytest.mark.parametrize("call", [lambda delete: delete, asyncio.create_task])
+@pytest.mark.parametrize("wrapper", ["wait_for", "decorator", "generator", "awaitable"])
+def test_sweeper_beside_other_work_cant_hide_in_a_wrapper(endpoints, wrapper, call):
+    async def work():
+        async def sweep():
+            try:
+                with pytest.raises(lockd.NotAcquired):
+                    await call(bare(cell, "delete")("delete/wrapped"))
+            finally:
+                swept.set()
+
+        swept = threading.Event()
+        wrap = {"wait_for": lambda function: asyncio.wait_for(function(), 600),
+                "decorator": lambda function: cell.lock("delete/wrapper")(function)(),
+                "generator": in_a_generator, "awaitable": Awaitable}[wrapper]
+        async with lockd.aio.connect(endpoints) as cell, cell.lock("delete/wrapped") as held:
+            await asyncio.gather(wrap(sweep), asyncio.to_thread(swept.wait))
+            held.check()
+
+            async def delete():
+                await call(bare(cell, "delete")(held.name))
+
+            await asyncio.gather(wrap(delete))
+            assert held.lost.is_set()
+
+    asyncio.run(work())
+
+
+@pytest.mark.parametrize("wrap", [lambda call: call, lambda call: asyncio.wait_for(call, 600)])
+def test_holder_may_gather_its_own_delete_with_other_work(endpoints, wrap):
+    async def work():
+        async with lockd.aio.connect(endpoints) as cell:
+            for delete in (bare(cell, "delete"), lambda name: bare(cell, "txn")(Delete(name))):
+                async with cell.lock("delete/gathered") as held:
+                    await asyncio.gather(wrap(delete(held.name)), held.lost.wait())
+                assert not await cell.exists(held.name)
 
     asyncio.run(work())
 

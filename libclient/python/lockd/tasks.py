@@ -71,9 +71,23 @@ def _candidates(task: Any) -> List[Any]:
 
 
 def _is_of_a_library(future: Any) -> bool:
-    """Whether it is no task, or one that runs a function of this package or of asyncio."""
-    frame = getattr(future.get_coro(), "cr_frame", None) if hasattr(future, "get_coro") else None
-    return frame is None or frame.f_globals.get("__name__", "").startswith(("lockd.", "asyncio."))
+    """Whether it is no task, or one that has none of the program's functions on its stack."""
+    if not hasattr(future, "get_coro"):
+        return True
+    awaited = future.get_coro()
+    if getattr(awaited, "cr_running", False):  # Its stack is the caller's.
+        frame: Any = sys._getframe()
+        while frame is not awaited.cr_frame and _is_library_frame(frame):
+            frame = frame.f_back
+        return _is_library_frame(frame)
+    while _is_library_frame(getattr(awaited, "cr_frame", None)):
+        awaited = awaited.cr_await
+    return type(awaited).__name__ == "FutureIter"
+
+
+def _is_library_frame(frame: Any) -> bool:
+    module = "" if frame is None else str(frame.f_globals.get("__name__"))
+    return module == "contextlib" or module.startswith(("lockd.", "asyncio."))
 
 
 def _ends_the_loop(task: Any) -> bool:
