@@ -269,16 +269,19 @@ static void check_numbers(struct world *w, const struct lease_result *granted,
     }
 }
 
-/* Whether one of the directories of the agents' ephemeral locks is ephemeral. */
+/* Whether one of the agents' ephemeral locks exists, or an empty ephemeral directory of theirs.
+ * One that isn't empty may stay, because a client can put a permanent node into it. */
 static bool has_orders(const struct lease_state *l)
 {
-    static const char *const paths[] = {AGENTS_UNTOUCHED, "o", "o/d", "q/d"};
+    static const char *const paths[] = {
+        AGENTS_UNTOUCHED, AGENTS_UNTOUCHED "/v", AGENTS_UNTOUCHED "/v/l",
+        "o", "o/l", "o/d", "o/d/l", "q/d", "q/d/x"};
     bool found = false;
     for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
         struct lease_stat stat;
         struct bytes content;
         found |= lease_get(l, bytes_of(paths[i], strlen(paths[i])), &stat, &content) == LEASE_OK &&
-                 stat.ephemeral;
+                 stat.ephemeral && stat.children == 0;
     }
     return found;
 }
@@ -295,7 +298,7 @@ static void play_restore(struct world *w, struct lease_state *l)
         world_fail(w, "restore", "a restored cell has sessions or locks of the old one");
     }
     if (has_orders(l)) {
-        world_fail(w, "restore", "a restored cell has the directory of an ephemeral lock");
+        world_fail(w, "restore", "a restored cell has an ephemeral lock or its directory");
     }
     const uint64_t slot = lease_position(l).slot + 1;
     lease_begin_epoch(l, slot, known + 1);
