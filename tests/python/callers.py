@@ -200,7 +200,7 @@ class Worker:
     async def release_another(self, session, _):
         locks = [each for each in list(holdings.items()) if each[0].name != "kept"]
         for acquire, held in locks[:1]:
-            with Call(acquire.session, "free", lock=acquire):
+            with Call(acquire.session, "free", timeout=acquire.session.timeout, lock=acquire):
                 await result_of(held.release())
 
     async def check(self, session, name, acquire, held):
