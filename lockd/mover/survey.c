@@ -188,6 +188,17 @@ static bool shares_a_cell(const struct group_map *a, const struct group_map *b)
     return false;
 }
 
+/* Returns true if `map`, which `m->asked` has just sent, has a cell in common with `ours`.  The
+ * sender itself counts if it is a former member that a newer map lists again, because all cells of
+ * the map that it has kept may have left since. */
+static bool is_related(const struct mover *m, const struct group_map *map,
+                       const struct group_map *ours)
+{
+    return shares_a_cell(map, ours) ||
+           (m->looked.membership == GROUP_FORMER && map->epoch < ours->epoch &&
+            group_cell_by_id(ours, m->looked.cell) != NULL);
+}
+
 /* Returns true if `map`, which `m->asked` has just sent, belongs to the same group as the maps read
  * so far.  Two groups may have the same name, so the maps must also have a cell id in common.  A
  * cell restored from a backup is exempt, because all ids in its old map may have been replaced. */
@@ -196,7 +207,7 @@ static bool is_of_this_group(const struct mover *m, const struct group_map *map)
     const struct group_map *known = mover_newest_map(m);
     return known == NULL || (bytes_equal(map->name, known->name) &&
                              (m->looked.membership == GROUP_RESTORED || m->asked == m->peers ||
-                              shares_a_cell(map, known) || shares_a_cell(map, &m->in_force.map)));
+                              is_related(m, map, known) || is_related(m, map, &m->in_force.map)));
 }
 
 /* Returns true if `map`, which is in force in `m->asked`, would mix the cells of a group backup

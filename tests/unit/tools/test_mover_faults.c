@@ -51,6 +51,54 @@ static void test_a_plain_move_finishes_an_interrupted_add(void **state)
     }
 }
 
+/* The map that b has kept lists only a, and the change that brings b back completes the removal of
+ * a.  With weight 0, b can leave again in a single change. */
+static struct mover_goal return_story(struct world *w, uint32_t weight)
+{
+    form(w, 2, NAMES);
+    succeed(w, removing(w, B));
+    succeed(w, adding(w, C));
+    /* The first two seals belong to the change that drains a. */
+    die_after(w, removing(w, A), GROUP_SEAL, 4);
+    struct mover_goal goal = through(C, adding(w, B));
+    goal.has_weight = true;
+    goal.weight = weight;
+    return goal;
+}
+
+static void test_a_former_member_returns_as_the_last_cell_it_knew_leaves(void **state)
+{
+    (void)state;
+    int outcome = KILLED;
+    for (uint64_t orders = 1; outcome == KILLED; orders++) {
+        struct world w;
+        const struct mover_goal goal = return_story(&w, /* weight= */ 1);
+        outcome = run_for(&w, goal, orders);
+        succeed(&w, goal);
+        assert_balanced(&w, B, 2);
+        world_end(&w);
+    }
+}
+
+static void test_a_half_returned_member_is_removed_again(void **state)
+{
+    (void)state;
+    int outcome = KILLED;
+    for (uint64_t orders = 1; outcome == KILLED; orders++) {
+        struct world w;
+        die_after(&w, return_story(&w, /* weight= */ 0), GROUP_OPEN, 1);
+        const struct mover_goal goal = through(C, removing(&w, B));
+        outcome = run_for(&w, goal, orders);
+        finish(&w, goal);
+        if (strstr(w.notes, "finish it through that cell") != NULL) {
+            finish(&w, through(B, goal));
+        }
+        assert_balanced(&w, C, 1);
+        assert_int_equal(look(&w.cells[B]).seal, 0);
+        world_end(&w);
+    }
+}
+
 static void test_two_movers_that_lose_messages(void **state)
 {
     (void)state;
@@ -297,6 +345,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_repeating_finishes_after_any_order),
         cmocka_unit_test(test_a_plain_move_finishes_an_interrupted_add),
+        cmocka_unit_test(test_a_former_member_returns_as_the_last_cell_it_knew_leaves),
+        cmocka_unit_test(test_a_half_returned_member_is_removed_again),
         cmocka_unit_test(test_two_movers_that_lose_messages),
         cmocka_unit_test(test_restore_of_either_or_both_cells_during_a_move),
         cmocka_unit_test(test_loss_of_either_cell_during_a_move),
