@@ -280,7 +280,7 @@ static void take_step(struct txn *t, uint32_t at, const struct lease_stat *given
         r->after.stat.ephemeral = false;
         return;
     }
-    if (s->parents && t->lost_tops == 0) {
+    if (s->parents && (ledger_top_bit(t->op->user->group, r->node) & t->lost_tops) == 0) {
         take_parents(t, at, r->node);
     }
     r->created = !r->after.exists;
