@@ -58,7 +58,7 @@ static struct mover_goal return_story(struct world *w, uint32_t weight)
     form(w, 2, NAMES);
     succeed(w, removing(w, B));
     succeed(w, adding(w, C));
-    /* The first two seals belong to the change that drains a. */
+    /* Two seals belong to the change that drains a, and two more to the one that removes it. */
     die_after(w, removing(w, A), GROUP_SEAL, 4);
     struct mover_goal goal = through(C, adding(w, B));
     goal.has_weight = true;
