@@ -343,7 +343,7 @@ void election_tick(struct paxos *p)
     case PAXOS_PREPARER:
         if (p->now_ms >= p->campaign_until_ms || p->retiring) {
             if (p->role == PAXOS_PREVOTER) {
-                send_members_to_missing_voter(p);
+                send_members_to_missing_voters(p);
             }
             fail_attempt(p);
         } else if (p->now_ms >= p->resend_at_ms) {

@@ -470,7 +470,7 @@ enum paxos_drop on_cell_members(struct paxos *p, const struct paxos_message *m);
 
 /* Master: sends the list of members to those that don't answer.  Theirs may be outdated. */
 void send_members_to_unresponsive(struct paxos *p);
-void send_members_to_missing_voter(struct paxos *p);
+void send_members_to_missing_voters(struct paxos *p);
 
 /* True if the sender is unknown here, but belongs to this cell and sends a newer list of
  * members that includes this replica. */

@@ -20,7 +20,7 @@
  *
  * The latter member is *left behind*, and doesn't know the master.  It can't simply follow unknown
  * replicas, which might be stores that were initialized again.  Instead the master sends the list
- * of members to unresponsive members, once per lease, and so does a candidate that lacks one vote.
+ * of members to unresponsive members, once per lease, and so does a candidate that lacks votes.
  * Only a replica that has read the log can show a newer list with this cell's id and this member's
  * identity.  The member waits for PATIENCE_LEASES before it adopts the list, because adopting costs
  * a snapshot, and a known member may have the few missing entries.  Reading the log from unknown
@@ -122,18 +122,20 @@ static void send_members(struct paxos *p, uint32_t to)
     send_at_once(p, &found);
 }
 
-/* Call after a failed pre-vote.  An election may need the vote of a member that is left behind.
- * The replicas that have answered have the list, so a majority has it once that member adopts it.
- * Only members with lower ids can be unaware of this one, because they joined earlier. */
-void send_members_to_missing_voter(struct paxos *p)
+/* Call after a failed pre-vote.  An election may need the votes of members that are left behind.
+ * As below, a majority must have the list once a member adopts it.  That holds if the member
+ * completes a majority with the replicas that have answered, or if an entry was chosen under the
+ * list.  Only members with lower ids can be unaware of this one, because they joined earlier. */
+void send_members_to_missing_voters(struct paxos *p)
 {
+    const bool is_established = p->chosen > p->members_slot;
     uint32_t have_list = 0;
     for (uint32_t i = 0; i < member_count(p); i++) {
         have_list |= p->peer[i].prevoted ? bit(i) : 0;
     }
     const uint32_t missing = p->voting & ~responsive_members(p);
     for (uint32_t i = 0; i < p->self && p->hard.members.number > 1; i++) {
-        if ((missing & bit(i)) != 0 && is_majority(p, have_list | bit(i))) {
+        if ((missing & bit(i)) != 0 && (is_established || is_majority(p, have_list | bit(i)))) {
             send_members(p, i);
         }
     }

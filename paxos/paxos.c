@@ -95,7 +95,7 @@ enum paxos_rc paxos_init(void *block, const struct paxos_config *config,
     }
     members_set(p, &restored->hard.members);
     restore_peers(p, &restored->peers);
-    p->members_slot = restored->chosen;
+    p->members_slot = restored->chosen - (restored->keeps_members ? 1 : 0);
     p->stateless = p->hard.stateless;
     p->first = restored->chosen + 1;
     p->applied = p->chosen = p->last = restored->chosen;

@@ -325,6 +325,8 @@ struct paxos_restored {
     struct paxos_hard hard;
     paxos_slot chosen;               /* The chosen mark.  The caller has applied
                                       * everything up to it. */
+    bool keeps_members;              /* The entry in slot `chosen` is no change of the members.
+                                      * False: it is one, or it isn't in the log. */
     const struct paxos_entry *votes; /* Log rows above `chosen`, in ascending order. */
     uint32_t votes_count;
     struct paxos_peers peers; /* The newest from paxos_take_peers() that was stored.  Without

@@ -375,6 +375,12 @@ static enum boot_failure failure_of(enum store_rc rc)
     return rc == STORE_IO || rc == STORE_BUSY ? BOOT_TROUBLE : BOOT_FINAL;
 }
 
+static bool check_kind(void *ret_keeps_members, const struct paxos_entry *entry)
+{
+    *(bool *)ret_keeps_members = entry->value.kind != PAXOS_MEMBERS;
+    return true;
+}
+
 static bool start(const struct config *config, struct store *store, struct service *service,
                   const struct store_boot *boot, enum boot_failure *ret_failure,
                   char ret_error[BOOT_ERROR_MAX])
@@ -385,6 +391,9 @@ static bool start(const struct config *config, struct store *store, struct servi
             boot->chosen_mark > boot->applied_slot ? boot->chosen_mark : boot->applied_slot,
         .peers = boot->peers,
     };
+    /* The replica can do without this entry, so a failure is left to the scrubber. */
+    (void)store_visit_log(store, restored.chosen, restored.chosen, /* limit= */ 1, check_kind,
+                          &restored.keeps_members);
     struct votes votes = {0};
     bool good = true;
     const enum store_rc rc = store_visit_log(store, restored.chosen + 1, UINT64_MAX >> 1,

@@ -627,11 +627,14 @@ void cluster_restart(struct cluster *c, uint32_t id)
             votes[count++] = *r->disk.log[slot];
         }
     }
-    const struct paxos_restored restored = {.hard = r->disk.hard,
-                                            .chosen = r->disk.chosen_mark,
-                                            .votes = votes,
-                                            .votes_count = count,
-                                            .peers = r->disk.peers};
+    const struct paxos_entry *newest = r->disk.log[r->disk.chosen_mark];
+    const struct paxos_restored restored = {
+        .hard = r->disk.hard,
+        .chosen = r->disk.chosen_mark,
+        .keeps_members = newest != NULL && newest->value.kind != PAXOS_MEMBERS,
+        .votes = votes,
+        .votes_count = count,
+        .peers = r->disk.peers};
     r->start_promised = r->disk.hard.promised;
     r->start_slot = count > 0 ? votes[count - 1].slot : r->disk.chosen_mark;
     r->block = malloc(paxos_size(&config));

@@ -86,6 +86,34 @@ def _():
         wait_for("a write", lambda: cell.lockctl("put", "f", "served").returncode == 0, 60)
 
 
+@case("two voters that have missed all the others form a majority with one of them", seconds=180)
+def _():
+    with Cell(5, **STEADY) as cell:
+        cell.start()
+        cell.wait_settled()
+        absent, old = cell.replicas[:2], cell.replicas[2:]
+        for replica in absent:
+            lose(cell, replica)
+        cell.master()
+        for number, replica in enumerate(old, 6):
+            new = cell.new_replica(number)
+            ok(member(cell, "add", number, new.peer))
+            cell.join(new)
+            wait_for("its vote", lambda: kinds(cell)[number] == "voter", 30)
+            ok(member(cell, "remove", replica.number))
+            lose(cell, replica)
+        ok(cell.lockctl("put", "f", "kept"))
+        cell.wait_settled()
+        *others, last = cell.replicas
+        last.terminate()
+        for replica in others:
+            lose(cell, replica)
+        cell.replicas += absent
+        for replica in cell.replicas:
+            replica.start()
+        wait_for("the file", lambda: cell.lockctl("get", "f").stdout == b"kept", 60)
+
+
 @case("a voter joins, and is replaced when its store is lost")
 def _():
     with Cell(**FIRM) as cell:

@@ -146,11 +146,14 @@ static void start_service(struct world *w, struct replica *r)
             votes[count++] = *entry;
         }
     }
-    const struct paxos_restored restored = {.hard = d->hard,
-                                            .chosen = d->chosen_mark,
-                                            .votes = votes,
-                                            .votes_count = count,
-                                            .peers = d->peers};
+    const struct paxos_entry *newest = disk_log_at(d, d->chosen_mark);
+    const struct paxos_restored restored = {
+        .hard = d->hard,
+        .chosen = d->chosen_mark,
+        .keeps_members = newest != NULL && newest->value.kind != PAXOS_MEMBERS,
+        .votes = votes,
+        .votes_count = count,
+        .peers = d->peers};
     const bool good = service_start(r->service, &restored);
     free(votes);
     if (!good) {
