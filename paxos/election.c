@@ -321,6 +321,14 @@ enum paxos_drop on_reject(struct paxos *p, const struct paxos_message *m)
     return PAXOS_DROP_NONE;
 }
 
+void paxos_delay_campaigns(struct paxos *p, uint64_t until_ms)
+{
+    p->campaigns_from_ms = until_ms;
+    if (p->role == PAXOS_PREVOTER && p->now_ms < until_ms) {
+        become_follower(p);
+    }
+}
+
 static bool may_campaign(const struct paxos *p)
 {
     if (p->deferred > p->applied + PAXOS_WINDOW) {
@@ -328,7 +336,8 @@ static bool may_campaign(const struct paxos *p)
     }
     return !p->retiring && !awaits_snapshot(p) && !p->hard.members.member[p->self].learner &&
            p->now_ms >= p->election_at_ms && p->now_ms >= p->lease_until_ms &&
-           p->now_ms >= p->quarantine_until_ms && !disk_is_silent(p);
+           p->now_ms >= p->quarantine_until_ms && p->now_ms >= p->campaigns_from_ms &&
+           !disk_is_silent(p);
 }
 
 void election_tick(struct paxos *p)

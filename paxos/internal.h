@@ -241,6 +241,7 @@ struct paxos {
     struct paxos_ballot followed; /* That of the followed master; round 0: none known. */
     uint64_t round_seen;          /* The highest round in any refusal. */
     uint64_t election_at_ms;
+    uint64_t campaigns_from_ms; /* See paxos_delay_campaigns(). */
     uint64_t campaign_until_ms;
     uint64_t resend_at_ms;
     uint64_t prevote_pause_ms; /* After the next pre-votes. */

@@ -337,7 +337,8 @@ static uint64_t election_wake(const struct paxos *p)
         disk_is_silent(p)) {
         return UINT64_MAX;
     }
-    return max_of(p->quarantine_until_ms, max_of(p->election_at_ms, p->lease_until_ms));
+    return max_of(max_of(p->quarantine_until_ms, p->campaigns_from_ms),
+                  max_of(p->election_at_ms, p->lease_until_ms));
 }
 
 static uint64_t master_wake(const struct paxos *p)

@@ -398,6 +398,10 @@ PAXOS_MUST_USE enum paxos_rc paxos_change_members(struct paxos *p, uint64_t now_
 PAXOS_MUST_USE enum paxos_rc paxos_transfer(struct paxos *p, uint64_t now_ms,
                                             paxos_id successor);
 
+/* Keeps this replica from campaigning before `until_ms`, in place of any earlier such limit.  It
+ * still votes for other candidates. */
+void paxos_delay_campaigns(struct paxos *p, uint64_t until_ms);
+
 /* Reports the state machine's digest after a PAXOS_CHECK entry, once that is applied. */
 void paxos_checked(struct paxos *p, paxos_slot slot, uint64_t digest);
 

@@ -9,6 +9,7 @@
 #include "lockd/boot/boot.h"
 #include "lockd/boot/owner.h"
 #include "lockd/boot/rival.h"
+#include "lockd/os/ancestors.h"
 
 #include <stdio.h>
 #include <time.h>
@@ -18,6 +19,14 @@ static void demand_tls(const struct config *config)
 {
     if (config->peer_tls.on && !tls_only_write(config->data_dir)) {
         perror("lockd: replicas may connect without TLS until all use it"); /* Only a notice. */
+    }
+}
+
+static void record_ancestor(const struct config *config, const struct boot_new_cell *new_cell)
+{
+    if (!ancestors_add(config->data_dir, new_cell->cell, new_cell->parent)) {
+        perror("lockd: warning: destroy the old cell's stores, because this cell can't stop a "
+               "majority of them that returns; the file \"ancestors\" wasn't written");
     }
 }
 
@@ -218,6 +227,7 @@ bool command_recover(const struct config *config, const char *file, bool force,
         return fail(error);
     }
     demand_tls(config);
+    record_ancestor(config, &new_cell);
     if (new_cell.is_empty) {
         printf("Empty: no file is left, and no access list either.\n");
     }
@@ -261,6 +271,7 @@ bool command_restore(const struct config *config, const char *file, const char *
         return fail(error);
     }
     demand_tls(config);
+    record_ancestor(config, &new_cell);
     print_new_cell(config, file, &new_cell);
     if (rival.address != NULL) {
         fprintf(stderr,

@@ -43,7 +43,8 @@ bool paths_find(const struct config *config, unsigned uses,
 {
     /* Those that are opened if they exist.  All others are replaced. */
     static const char *const store_files[] = {"/store.db", "/store.db-wal",  "/store.lock",
-                                              "/ballast",  "/peers-use-tls", "/last-backup"};
+                                              "/ballast",  "/peers-use-tls", "/last-backup",
+                                              "/ancestors"};
     const struct path_search s = {.uses = uses, .matches = matches, .path = ret_path};
     bool found = false;
     for (uint32_t i = 0; i < config->listeners_count; i++) {

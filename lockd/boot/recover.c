@@ -493,6 +493,7 @@ static bool recover(struct recovery *recovery, struct store *store, uint64_t wri
         const uint64_t seen =
             hard->promised.round > hard->round_max ? hard->promised.round : hard->round_max;
         const uint64_t round = start_new_cell(recovery, seen, wall_ms, ret_cell);
+        ret_cell->parent = boot->hard.cell;
         ret_cell->slot_known = boot->chosen_mark > 0 ? boot->chosen_mark : ret_cell->slot;
         close_if_empty(recovery, wall_ms, ret_cell);
         good = make_store(recovery, &boot->hard.members, round, store, ret_cell, ret_error);
@@ -560,7 +561,8 @@ static bool load_backup(struct recovery *recovery, const char *file,
     recovery->wall_ms = backup.made_ms;
     recovery->level = backup.level;
     ret_cell->slot_known = backup.slot;
-    return apply_group(recovery, strtoull(backup.cell_id, NULL, 16), ret_error);
+    ret_cell->parent = strtoull(backup.cell_id, NULL, 16);
+    return apply_group(recovery, ret_cell->parent, ret_error);
 }
 
 bool boot_restore(const struct config *config, const char *file, uint64_t wall_ms,

@@ -512,6 +512,15 @@ void service_peer_gone(struct service *s, uint64_t now_ms, paxos_id peer);
  * peer.  Not for a peer that is merely down or unreachable. */
 void service_peer_refuses(struct service *s, paxos_id peer);
 
+/* Delays this replica's first campaign, so that the members have time to refuse it.  Pass 0 once
+ * none of them can. */
+void service_await_members(struct service *s, uint64_t until_ms);
+
+/* The cell at this peer's address names this cell as its ancestor.  That has an effect only while
+ * service_may_be_replaced() is true; see orphan.h. */
+void service_peer_descends(struct service *s, uint64_t now_ms, paxos_id peer);
+bool service_may_be_replaced(const struct service *s, uint64_t now_ms);
+
 enum { SERVICE_ORPHAN_MS = 20000 }; /* Far longer than an election. */
 
 /* Whether a recovery seems to have left this replica behind; see orphan.h. */
@@ -520,6 +529,7 @@ struct service_orphan {
         SERVICE_ORPHAN_NONE,
         SERVICE_ORPHAN_REFUSED,
         SERVICE_ORPHAN_OTHER_CELL,
+        SERVICE_ORPHAN_REPLACED,
     } cause;
     paxos_id peer;
 };

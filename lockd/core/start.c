@@ -148,6 +148,7 @@ bool service_start(struct service *s, const struct paxos_restored *restored)
         return false;
     }
     s->stateless = restored->hard.stateless;
+    s->cell_id = restored->hard.cell;
     tables_started(s, &restored->hard.members);
     first_admin_refresh(s);
     s->keeper = keeper_new(&s->allocator, restored->hard.members.settings.drift_ppm);

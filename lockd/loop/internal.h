@@ -16,6 +16,7 @@
  *     forward.c   forwarded clients
  *     cells.c     messages to and from the other cells of a group
  *     rival.c     stops one of several restored copies of a cell
+ *     orphan.c    keeps a cell from serving beside the one that has replaced it
  *     http.c      what the HTTP port answers
  *     console/    the web console
  *     notify.c    reports to the service manager
@@ -36,6 +37,7 @@
 #include "lockd/http/stand_in.h"
 #include "lockd/loop/loop.h"
 #include "lockd/metrics/meter.h"
+#include "lockd/os/ancestors.h"
 #include "lockd/os/certificates.h"
 #include "lockd/os/headroom.h"
 #include "lockd/os/last_backup.h"
@@ -157,6 +159,8 @@ struct loop {
     uint64_t end_ticket; /* It stops once this ticket is durable. */
     ev_timer rival_timer; /* Of rival.c. */
     bool has_rival;
+    bool awaits_members;             /* Of orphan.c. */
+    char ancestors[ANCESTORS_BYTES]; /* Of orphan.c. */
 
     struct store_scrub damage; /* The last damage that was logged. */
 
@@ -168,7 +172,7 @@ struct loop {
     struct paxos_note note; /* The last one logged. */
     uint64_t note_ms;       /* When `note` was logged. */
     uint64_t note_repeats;
-    bool is_orphaned; /* According to the log. */
+    enum service_orphan_cause orphan_cause; /* According to the log. */
 
     ev_timer notify_timer;            /* Of notify.c. */
     char notified[LOOP_NOTIFIED_MAX]; /* What the service manager knows. */
@@ -335,6 +339,17 @@ const char *loop_limits_warning(const struct loop *l, uint32_t at);
 
 /* Call when signals are blocked.  May later set `has_rival`, and end the loop. */
 void loop_watch_for_rival(struct loop *l);
+
+/* Would this cell still stop if its old majority returned now? */
+bool loop_yields_to_rival(const struct loop *l);
+
+/* Call loop_open_orphan() before the first turn, and loop_check_members() before each.  The other
+ * three are for struct peers_handler. */
+void loop_open_orphan(struct loop *l);
+void loop_check_members(struct loop *l);
+bool loop_on_peer_refuses(void *context, paxos_id peer);
+void loop_on_ancestors(void *context, paxos_id peer, const char *line);
+const char *loop_ancestors(void *context);
 
 /* Opens the HTTP port, if there is to be one. */
 bool loop_open_http(struct loop *l, char ret_error[CONFIG_ERROR_MAX]);

@@ -153,9 +153,20 @@ static void log_owner(const char *cell, const struct service_ownership *ownershi
 static void log_orphan(struct loop *l, uint64_t now_ms)
 {
     const struct service_orphan orphan = service_orphan(l->service, now_ms);
-    const bool was_orphaned = l->is_orphaned;
-    l->is_orphaned = orphan.cause != SERVICE_ORPHAN_NONE;
-    if (l->is_orphaned && !was_orphaned) {
+    const bool was_orphaned = l->orphan_cause != SERVICE_ORPHAN_NONE;
+    const bool was_replaced = l->orphan_cause == SERVICE_ORPHAN_REPLACED;
+    const bool is_orphaned = orphan.cause != SERVICE_ORPHAN_NONE;
+    l->orphan_cause = orphan.cause;
+    if (orphan.cause == SERVICE_ORPHAN_REPLACED && !was_replaced) {
+        trace_event(TRACE_ERROR, "replica.orphaned", trace_number("peer", orphan.peer),
+                    trace_text("reason", "no master, and the cell at the peer's address was "
+                                         "recovered or restored from this one"),
+                    trace_text("consequence", "this replica doesn't campaign, and sequential reads "
+                                              "are refused"),
+                    trace_text("help", "stop this replica, delete its data_dir, and add its host "
+                                       "under a new id; or, if the other cell is a mistake, stop "
+                                       "that cell, wait a minute, and restart this replica"));
+    } else if (is_orphaned && !was_orphaned) {
         trace_event(TRACE_ERROR, "replica.orphaned", trace_number("peer", orphan.peer),
                     trace_text("reason", orphan.cause == SERVICE_ORPHAN_OTHER_CELL
                                              ? "no master, and the peer has a different cell id"
@@ -165,7 +176,7 @@ static void log_orphan(struct loop *l, uint64_t now_ms)
                     trace_text("help", "if the cell serves without this replica, stop it, delete "
                                        "its data_dir, and add its host under a new id; otherwise "
                                        "keep the store; see `lockctl health`"));
-    } else if (was_orphaned && !l->is_orphaned) {
+    } else if (was_orphaned && !is_orphaned) {
         trace_event(TRACE_INFO, "replica.not_orphaned",
                     trace_text("reason", "its cell has a master again"));
     }

@@ -114,12 +114,6 @@ static void on_peer_gone(void *context, uint64_t now_ms, paxos_id peer)
     service_peer_gone(l->service, now_ms, peer);
 }
 
-static void on_peer_refuses(void *context, paxos_id peer)
-{
-    struct loop *l = context;
-    service_peer_refuses(l->service, peer);
-}
-
 static struct tls_context *peer_certificates(void *context)
 {
     const struct loop *l = context;
@@ -333,6 +327,7 @@ static void on_prepare(struct ev_loop *ev, ev_prepare *prepare, int events)
     if (l->report_due) {
         loop_take_report(l);
     }
+    loop_check_members(l);
     uint64_t wake_at_ms = 0;
     bool more = true;
     l->client_resumed = false;
@@ -570,7 +565,9 @@ static bool open_peers(struct loop *l, const struct booted *booted,
     const struct peers_handler handler = {.message = on_peer_message,
                                           .side_message = loop_on_side_message,
                                           .gone = on_peer_gone,
-                                          .refuses = on_peer_refuses,
+                                          .refuses = loop_on_peer_refuses,
+                                          .ancestors_of = loop_on_ancestors,
+                                          .ancestors = loop_ancestors,
                                           .role = serving_role,
                                           .has_master = has_master,
                                           .certificates = peer_certificates,
@@ -664,6 +661,7 @@ static bool open_loop(struct loop *l, const struct booted *booted,
     }
     loop_watch_certificates(l);
     loop_watch_for_rival(l);
+    loop_open_orphan(l);
     loop_notify_start(l);
     service_warn_of_stalls(l->service, on_stall_ahead, l);
     return true;

@@ -53,6 +53,10 @@ enum { HELLO_QUESTION = 'Q' };
 #define HELLO_MASTER "master"
 #define HELLO_ONLY_MEMBER "only-member"
 
+/* The only byte of a connection that asks for the cell's ancestors.  The answer is a line as in
+ * lockd/os/ancestors.h, without the cell's own id. */
+enum { HELLO_ANCESTORS = 'A' };
+
 /* The beginnings of the refusals that deny the connecting replica's membership.  Other builds
  * recognize them, so keep the words. */
 #define HELLO_OTHER_NAME "this replica's cell has a different name"

@@ -406,17 +406,22 @@ static void pass_on_link(struct inbound *in, struct tls_context *context)
     }
 }
 
-static void answer_question(struct inbound *in)
+static void answer(struct inbound *in, const char *line)
+{
+    uint8_t question = 0; /* If it stayed unread, closing would reset the connection. */
+    if (receive(in, &question, 1, /* flags= */ 0) == 1) {
+        refuse(in, TRACE_DEBUG, line);
+    }
+}
+
+static void answer_with_role(struct inbound *in)
 {
     const char *role = in->all->handler.role(in->all->handler.context);
     char line[HELLO_REFUSAL_MAX] = "no";
     if (role != NULL) {
         snprintf(line, sizeof line, "%s %s %u", role, in->all->cell, in->all->replica);
     }
-    uint8_t question = 0; /* If it stayed unread, closing would reset the connection. */
-    if (receive(in, &question, 1, /* flags= */ 0) == 1) {
-        refuse(in, TRACE_DEBUG, line);
-    }
+    answer(in, line);
 }
 
 /* Decides by the first byte what the connection is for, and whether it uses TLS. */
@@ -426,7 +431,11 @@ static void begin(struct inbound *in, uint8_t first)
     struct tls_context *context = all->handler.certificates(all->handler.context);
     in->begun = true;
     if (first == HELLO_QUESTION) {
-        answer_question(in);
+        answer_with_role(in);
+        return;
+    }
+    if (first == HELLO_ANCESTORS) {
+        answer(in, all->handler.ancestors(all->handler.context));
         return;
     }
     if (first != TLS_FIRST_BYTE && first != HELLO_LINK_TLS) {

@@ -50,6 +50,7 @@ struct inbound_handler {
     /* As in struct peers_handler. */
     struct tls_context *(*certificates)(void *context);
     const char *(*role)(void *context);
+    const char *(*ancestors)(void *context);
     void (*link)(void *context, int fd, const struct address *from, struct tls_context *tls);
     void *context;
 };

@@ -91,6 +91,12 @@ static const char *inbound_role(void *context)
     return all->handler.role(all->handler.context);
 }
 
+static const char *inbound_ancestors(void *context)
+{
+    struct peers *all = context;
+    return all->handler.ancestors(all->handler.context);
+}
+
 static void on_link(void *context, int fd, const struct address *from, struct tls_context *tls)
 {
     struct peers *all = context;
@@ -137,6 +143,7 @@ static struct peer *add_peer(struct peers *all, const struct paxos_member *membe
 
 static void drop_peer(struct peer *p)
 {
+    inquiry_end(p);
     peer_link_free(p);
     *p = (struct peer){0};
 }
@@ -207,6 +214,7 @@ struct peers *peers_new(struct ev_loop *loop, const struct peers_config *config,
                                             .link = on_link,
                                             .certificates = inbound_certificates,
                                             .role = inbound_role,
+                                            .ancestors = inbound_ancestors,
                                             .context = all};
     all->inbounds = inbounds_new(loop, &inbound, config->config->cell, config->config->replica,
                                  config->tls_only);
@@ -245,6 +253,18 @@ void peers_start(struct peers *all)
             peer_link_dial(&all->peer[i]);
         }
     }
+}
+
+bool peers_are_accounted_for(const struct peers *all)
+{
+    for (uint32_t i = 0; i < PEERS_MAX; i++) {
+        const struct peer *p = &all->peer[i];
+        const bool is_down = p->failing_ms != 0 && !p->has_refused;
+        if (p->id != 0 && p->build == 0 && !is_down) {
+            return false;
+        }
+    }
+    return true;
 }
 
 bool peers_have_old_build(const struct peers *all, bool if_unknown)

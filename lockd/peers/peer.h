@@ -55,8 +55,13 @@ struct peers_handler {
     /* The peer's port refuses connections, so no replica is running there. */
     void (*gone)(void *context, uint64_t now_ms, paxos_id peer);
 
-    /* See service_peer_refuses().  Called for each attempt to connect. */
-    void (*refuses)(void *context, paxos_id peer);
+    /* See service_peer_refuses().  Called for each attempt to connect.  Returns true to ask the
+     * replica at that address for its cell's ancestors, which ancestors_of() then receives. */
+    bool (*refuses)(void *context, paxos_id peer);
+    void (*ancestors_of)(void *context, paxos_id peer, const char *line);
+
+    /* Returns this replica's answer to that question; borrowed. */
+    const char *(*ancestors)(void *context);
 
     /* Returns HELLO_MASTER or HELLO_ONLY_MEMBER while this replica's cell has a master and is in
      * no group, else NULL.  A group's map admits only one cell of each name. */
@@ -117,6 +122,9 @@ void peers_redial(struct peers *all);
 
 /* Whether the member had a read-only certificate when it last connected to this replica. */
 bool peers_is_read_only(struct peers *all, paxos_id id);
+
+/* Has each member connected to this replica, or turned out to be down? */
+bool peers_are_accounted_for(const struct peers *all);
 
 /* Whether this replica has failed to connect to the member for some seconds. */
 bool peers_is_unreachable(struct peers *all, paxos_id id);

@@ -4,6 +4,7 @@
  *
  *     peer.c       the list of members, and connections that they open
  *     peer_link.c  the connection that this replica opens to one of them
+ *     inquiry.c    a question to one that refuses this replica
  */
 #ifndef LOCKD_PEERS_PEER_INTERNAL_H
 #define LOCKD_PEERS_PEER_INTERNAL_H
@@ -36,11 +37,17 @@ struct peer {
     enum inbound_proof proof; /* Of its last connection to this replica. */
     bool has_hung_up;    /* That has ended, and this replica hasn't dialled since. */
 
+    struct {
+        uint64_t begun_ms; /* 0: none is under way. */
+        ev_io io;
+    } inquiry;
+
     /* The fields below belong to peer_link.c. */
     enum peer_state state;
     struct address resolved; /* What was dialed last. */
     bool is_guess;           /* The peer's name has other addresses, and this one may be unused. */
     uint64_t failing_ms;     /* Since when dialing fails; 0: the last attempt has succeeded. */
+    bool has_refused;        /* It has denied this replica's membership at least once. */
     int fd;       /* CONNECTING and later states; else -1. */
     struct tls_stream *tls; /* NULL: the connection is plain. */
     bool plain; /* Seems to have no TLS: connect without it next time, if that is allowed. */
@@ -92,5 +99,9 @@ void peer_link_revoke(struct peer *p, const struct tls_context *context);
 /* For the resolver.  `context` is the struct peers, `ticket` the id of the peer. */
 void peer_link_resolved(void *context, uint64_t ticket, const char *error,
                         const struct addrinfo *list);
+
+/* Does nothing while a recent inquiry is under way. */
+void inquiry_begin(struct peer *p);
+void inquiry_end(struct peer *p);
 
 #endif

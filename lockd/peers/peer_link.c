@@ -122,6 +122,14 @@ static bool line_denies_membership(const char *line)
     return false;
 }
 
+static void on_denied(struct peer *p)
+{
+    p->has_refused = true;
+    if (p->all->handler.refuses(p->all->handler.context, p->id)) {
+        inquiry_begin(p);
+    }
+}
+
 static void on_dial_failed(struct peer *p, const char *reason)
 {
     assert(p->state != PEER_CONNECTED);
@@ -132,7 +140,7 @@ static void on_dial_failed(struct peer *p, const char *reason)
                     trace_text("address", p->address), trace_text("reason", reason));
     }
     if (tls_denies_membership(p->tls)) {
-        p->all->handler.refuses(p->all->handler.context, p->id);
+        on_denied(p);
     }
     close_socket(p);
     dial_after_backoff(p);
@@ -206,7 +214,7 @@ static void end_connection(struct peer *p, const char *reason, const char *text,
     }
     const bool refused = log_refusal(p, text, got);
     if (is_denied || (refused && line_denies_membership(p->refusal))) {
-        p->all->handler.refuses(p->all->handler.context, p->id);
+        on_denied(p);
     }
     trace_event(refused ? TRACE_DEBUG : TRACE_WARN, "peer.disconnected",
                 trace_number("replica", p->id), trace_text("address", p->address),

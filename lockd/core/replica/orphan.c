@@ -7,10 +7,13 @@
  */
 #include "lockd/core/replica/orphan.h"
 
+#include "lease/group/group.h"
 #include "paxos/base/pure.h"
 
 struct orphan {
     bool has_started;
+    bool has_had_master;
+    bool is_delayed; /* paxos_delay_campaigns() may be in effect. */
     uint64_t master_ms; /* The last contact with a master; without one, the first event. */
     struct service_orphan evidence; /* Since `master_ms`. */
 };
@@ -35,8 +38,15 @@ static bool is_from_master(const struct service *s, const struct paxos_message *
 void orphan_step(struct service *s, const struct paxos_event *event)
 {
     const struct paxos_message *m = event->type == PAXOS_RECEIVE ? event->message : NULL;
-    if (!s->orphan->has_started || s->epoch != 0 || (m != NULL && is_from_master(s, m))) {
-        *s->orphan = (struct orphan){.has_started = true, .master_ms = s->now_ms};
+    struct orphan *o = s->orphan;
+    if (s->epoch != 0 || (m != NULL && is_from_master(s, m))) {
+        if (o->is_delayed) {
+            paxos_delay_campaigns(s->paxos, 0);
+        }
+        *o = (struct orphan){.has_started = true, .has_had_master = true, .master_ms = s->now_ms};
+    } else if (!o->has_started) {
+        o->has_started = true;
+        o->master_ms = s->now_ms;
     } else if (m != NULL && m->cell != 0 && m->cell != s->cell_id) {
         note_evidence(s, SERVICE_ORPHAN_OTHER_CELL, m->from);
     }
@@ -47,10 +57,41 @@ void service_peer_refuses(struct service *s, paxos_id peer)
     note_evidence(s, SERVICE_ORPHAN_REFUSED, peer);
 }
 
+static void delay_campaigns(struct service *s, uint64_t until_ms)
+{
+    s->orphan->is_delayed = true;
+    paxos_delay_campaigns(s->paxos, until_ms);
+}
+
+/* In a group, the map decides which of the two cells serves. */
+bool service_may_be_replaced(const struct service *s, uint64_t now_ms)
+{
+    const struct orphan *o = s->orphan;
+    return s->cell_id != 0 && !lease_in_group(s->state) &&
+           o->evidence.cause != SERVICE_ORPHAN_REPLACED &&
+           (!o->has_had_master || service_orphan(s, now_ms).cause != SERVICE_ORPHAN_NONE);
+}
+
+void service_await_members(struct service *s, uint64_t until_ms)
+{
+    if (service_may_be_replaced(s, s->now_ms)) {
+        delay_campaigns(s, until_ms);
+    }
+}
+
+void service_peer_descends(struct service *s, uint64_t now_ms, paxos_id peer)
+{
+    if (service_may_be_replaced(s, now_ms)) {
+        note_evidence(s, SERVICE_ORPHAN_REPLACED, peer);
+        delay_campaigns(s, UINT64_MAX);
+    }
+}
+
 struct service_orphan service_orphan(const struct service *s, uint64_t now_ms)
 {
     const struct orphan *o = s->orphan;
-    return s->epoch == 0 && now_ms >= o->master_ms + SERVICE_ORPHAN_MS
+    const bool is_replaced = o->evidence.cause == SERVICE_ORPHAN_REPLACED;
+    return s->epoch == 0 && (is_replaced || now_ms >= o->master_ms + SERVICE_ORPHAN_MS)
                ? o->evidence
                : (struct service_orphan){.cause = SERVICE_ORPHAN_NONE};
 }
@@ -59,7 +100,7 @@ void orphan_report(const struct service *s, uint64_t now_ms, struct wire_status 
 {
     const struct service_orphan orphan = service_orphan(s, now_ms);
     if (orphan.cause != SERVICE_ORPHAN_NONE) {
-        const char *word = orphan.cause == SERVICE_ORPHAN_OTHER_CELL ? "other_cell" : "refused";
+        const char *word = orphan.cause == SERVICE_ORPHAN_REFUSED ? "refused" : "other_cell";
         r->orphaned = bytes_of(word, strlen(word));
         r->orphaned_by = orphan.peer;
     }

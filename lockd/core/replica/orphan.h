@@ -8,6 +8,12 @@
  *
  * An orphan refuses sequential reads, and reports its condition.  Nothing else changes, and nothing
  * is stored, because the evidence may also come from a wrong address or certificate.
+ *
+ * The evidence is stronger if the cell at a member's address names this cell as its ancestor.  The
+ * replica is then *replaced*: it is an orphan at once, and doesn't campaign, so that an old
+ * majority can't grant the new cell's locks again.  A drill has the same ancestor, so this must not
+ * end a live cell.  It therefore applies only to an orphan, or to a replica that has had no master
+ * since its start, and a replaced replica still votes and follows.
  */
 #ifndef LOCKD_CORE_REPLICA_ORPHAN_H
 #define LOCKD_CORE_REPLICA_ORPHAN_H

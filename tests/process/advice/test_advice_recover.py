@@ -20,6 +20,8 @@ from harness.programs import BUILD, LOCKD, run
 from harness.protection import ADMIN
 from harness.tap import case, main, wait_for
 
+PATIENT = {**STEADY, "heartbeat_ms": 400}  # A starting replica awaits its members for 4 s.
+
 
 def start_as_told(replica: Replica, said: str) -> None:
     """The harness runs the very command that the message has."""
@@ -143,6 +145,74 @@ def _() -> None:
             replica.start()
         wait_for("the end", lambda: "run only one of the copies" in recovered.log(), 20)
         assert recovered.wait_exit() == 1
+
+
+def check_replaced(old: list[Replica], new: Replica) -> None:
+    """Starts the old majority, which must elect no master until the operator chooses it."""
+    for replica in old:
+        replica.start()
+        wait_for("the orphan", lambda: "was recovered or restored from this one" in replica.log())
+    cell, endpoints = new.cell, ",".join(replica.client for replica in old)
+    assert b"is orphaned" in cell.admin("health", endpoints=endpoints).stdout
+    new.kill()  # The old replicas don't take an outage of the new cell for its end.
+    fails(69, cell.lockctl("--timeout", "3s", "get", "motd", endpoints=endpoints))
+    assert not any(replica.status()["serving"] for replica in old)
+
+    for replica in (*cell.running(), *old):
+        replica.kill()
+    cell.replicas = old
+    check_data(cell)
+
+
+@case("an old majority elects no master beside a recovered cell that has grown", seconds=90)
+def _() -> None:
+    with Cell(3, **PATIENT) as cell:
+        recovered, old = fill(cell), cell.replicas[1:]
+        for replica in cell.replicas:
+            replica.terminate()
+        for _ in range(2):
+            ok(recovered.lockd("recover", "--force"))
+        cell.replicas = [recovered]
+        check_data(cell)
+        add_replica(cell, 4)
+        check_replaced(old, recovered)
+
+
+@case("an old majority elects no master beside a restored cell", seconds=90)
+def _() -> None:
+    with Cell(3, **PATIENT) as cell:
+        restored, old = fill(cell), cell.replicas[1:]
+        for replica in old:
+            replica.terminate()
+        restore(restored)
+        cell.replicas = [restored]
+        check_data(cell)
+        check_replaced(old, restored)
+
+
+@case("a drill at a member's address stops no running cell, and an unrelated cell stops none")
+def _() -> None:
+    with Cell(3, **STEADY) as cell, Cell(1, **STEADY) as unrelated:
+        drill, live = fill(cell), cell.replicas[1:]
+        fill(unrelated)
+        restore(drill)
+        drill.start()
+        cell.replicas = live
+        for replica in live:
+            cell.master()
+            cell.wait_settled()
+            replica.kill()
+            replica.start()
+        cell.master()
+
+        drill.terminate()
+        drill.wipe()
+        ok(drill.lockd("restore", unrelated.folder / "backup"))
+        drill.start()
+        for replica in live:
+            replica.kill()
+        cell.restart_killed()
+        cell.master()
 
 
 @case("init leads to a running cell, and init --join to a further or a replacing member")

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * ancestors.h -- remembers which cells a recovered or restored cell has replaced.
+ *
+ * The file `ancestors` in data_dir has one line of cell ids, in hex and separated by blanks: the id
+ * of the cell that was made there, and then its *ancestors*, newest first.  The replica names them
+ * to old members that return; see lockd/core/replica/orphan.h.
+ */
+#ifndef LOCKD_OS_ANCESTORS_H
+#define LOCKD_OS_ANCESTORS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum {
+    ANCESTORS_MAX = 8,           /* Older ones are forgotten. */
+    ANCESTORS_ID_BYTES = 16 + 1, /* With the blank or the terminator behind it. */
+    ANCESTORS_BYTES = ANCESTORS_MAX * ANCESTORS_ID_BYTES,
+};
+
+/* Records durably that `cell` replaces `parent` (0: unknown), and the cells that the file has
+ * listed so far.  False: see errno. */
+bool ancestors_add(const char *data_dir, uint64_t cell, uint64_t parent);
+
+/* Returns the ancestors as a line; "" if the file is missing, or belongs to a different cell. */
+void ancestors_read(const char *data_dir, uint64_t cell, char ret_line[ANCESTORS_BYTES]);
+
+bool ancestors_include(const char *line, uint64_t cell);
+
+#endif
