@@ -545,8 +545,8 @@ void service_set_shortages(struct service *s, unsigned shortages);
  * asks the master for that before it migrates a large directory. */
 void service_set_free(struct service *s, enum paxos_shortage of, uint64_t free_bytes);
 
-/* Keeps checkpoints small, as a shortage does, but refuses nothing. */
-void service_set_tight_disk(struct service *s, bool tight);
+/* The part of the free disk space that the WAL can use, which limits the size of checkpoints. */
+void service_set_wal_room(struct service *s, uint64_t free_bytes);
 
 /* The disk has had no room for a snapshot.  The replica accepts no piece of one for a while. */
 void service_snapshot_dropped(struct service *s, uint64_t now_ms);

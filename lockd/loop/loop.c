@@ -654,6 +654,7 @@ static bool open_loop(struct loop *l, const struct booted *booted,
     }
     l->free_disk = store_free_bytes(booted->store); /* So that no peer counts on a full disk. */
     loop_check_space(l);
+    service_set_wal_room(l->service, store_wal_room(booted->store));
     l->writer = writer_new(booted->store, wake_loop, l);
     if (l->writer == NULL) {
         snprintf(ret_error, CONFIG_ERROR_MAX, "the store's thread can't be started");

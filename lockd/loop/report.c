@@ -133,7 +133,7 @@ void loop_take_report(struct loop *l)
     if (report->free_bytes != UINT64_MAX) {
         l->free_disk = report->free_bytes;
         loop_check_space(l);
-        service_set_tight_disk(l->service, report->tight);
+        service_set_wal_room(l->service, report->wal_room);
     }
     if (report->dropped_snapshot) {
         service_snapshot_dropped(l->service, now_ms);

@@ -504,7 +504,7 @@ enum store_rc store_maintain(struct store *store, bool idle)
     }
     /* A snapshot that begins again must reuse the space of the abandoned one. */
     const bool receiving = store->receiving.copy != 0;
-    const bool is_urgent = receiving || store_is_tight(store);
+    const bool is_urgent = receiving || store->disk_free_bytes < DISK_TIGHT_BYTES;
     const bool due =
         store->has_garbage && (idle || is_urgent || ++store->passes % GARBAGE_EVERY == 0);
     if (due && store_watch_length(store) != STORE_OK) {
@@ -565,7 +565,7 @@ uint64_t store_spare_bytes(struct store *store)
     return min_of((all - min_of(all, kept)) / 3, (disk - min_of(disk, WAL_RESERVE_BYTES)) / 2);
 }
 
-bool store_is_tight(const struct store *store)
+uint64_t store_wal_room(const struct store *store)
 {
-    return store->disk_free_bytes < DISK_TIGHT_BYTES;
+    return store->disk_free_bytes;
 }

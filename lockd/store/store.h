@@ -324,9 +324,9 @@ enum store_rc store_settle(struct store *store);
  * store's own file, which trimmed log rows leave behind.  0: unknown. */
 uint64_t store_free_bytes(struct store *store);
 
-/* Did the last store_free_bytes() find too little space for the WAL of large checkpoints?  Free
- * pages don't count here. */
-bool store_is_tight(const struct store *store);
+/* The bytes by which the WAL could grow at the last store_free_bytes().  Free pages don't count
+ * here. */
+uint64_t store_wal_room(const struct store *store);
 
 /* Writes everything to a plain SQLite file with readable columns, for sqlite3(1).
  * STORE_DAMAGED: the file has only what could be read. */

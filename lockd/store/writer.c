@@ -304,7 +304,7 @@ static void check_space(struct store_writer *w)
     pthread_mutex_lock(&w->lock);
     w->report.space_checks++;
     w->report.free_bytes = free_bytes;
-    w->report.tight = store_is_tight(w->store);
+    w->report.wal_room = store_wal_room(w->store);
     pthread_mutex_unlock(&w->lock);
     w->wake(w->context);
 }

@@ -99,7 +99,7 @@ struct writer_report {
     uint64_t free_bytes;     /* That the store can still use; UINT64_MAX: not yet known. */
     uint64_t space_checks;   /* How often that was measured. */
     bool dropped_snapshot;   /* Since the last poll; see store_dropped_snapshot(). */
-    bool tight;              /* See store_is_tight(). */
+    uint64_t wal_room;       /* See store_wal_room(). */
     uint64_t commits;        /* Transactions, including sets. */
     uint64_t batches;        /* Batches in these transactions. */
     struct histogram log_commits; /* How long log transactions took, with their syncs. */

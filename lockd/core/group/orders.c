@@ -81,7 +81,7 @@ static bool is_movable(const struct service *s, struct bytes top)
  * a page of the WAL. */
 static bool may_fill_disk(const struct service *s, struct bytes top)
 {
-    const uint64_t free_bytes = or_unlimited(s->free_disk);
+    const uint64_t free_bytes = tables_room(s);
     return free_bytes < 2 * lease_counts(s->state).memory_bytes && is_movable(s, top) &&
            lease_group_measure(s->state, top).nodes * TABLES_PAGE_BYTES > free_bytes / 4 * 3;
 }

@@ -36,6 +36,7 @@ enum {
 
 enum {
     KEPT_BYTES_MAX = 24 << 20, /* Buffers that a busy replica keeps for its next checkpoint. */
+    WAIT_ROOM_MIN = 256 << 20, /* With less room for the WAL, updates don't wait. */
     CHANGED_ROWS_MIN = 256,    /* However full the disk is. */
     ROW_BYTES_MIN = 64,        /* Smaller rows, such as deletions, take as long to write. */
 };
@@ -65,7 +66,7 @@ struct tables {
     bool dirty;         /* Slots were applied since the last checkpoint. */
     uint64_t due_ms;    /* When their checkpoint is due at the latest. */
     uint16_t stagger;   /* Random; see staggered(). */
-    bool tight_disk;    /* See service_set_tight_disk(). */
+    uint64_t wal_room;  /* See service_set_wal_room(); UINT64_MAX until it is called. */
     bool wanted;        /* A peer needs those slots. */
     uint64_t slot;      /* The tables on disk hold the state after this slot. */
     uint64_t log_first; /* See struct service_status. */
@@ -136,7 +137,7 @@ static uint64_t staggered(const struct service *s, uint64_t low, uint64_t high)
  * space or memory can't afford to wait. */
 static bool has_enough_rows(const struct service *s)
 {
-    const bool may_wait = s->shortages == 0 && !s->tables->tight_disk;
+    const bool may_wait = s->shortages == 0 && s->tables->wal_room >= WAIT_ROOM_MIN;
     const struct lease_updates updates =
         may_wait ? lease_rows_updated(s->state) : (struct lease_updates){0};
     const uint64_t bytes = lease_rows_bytes(s->state), full = scaled(s, CHANGED_BYTES);
@@ -181,9 +182,16 @@ void tables_hurry(struct service *s)
     s->tables->wanted = s->tables->dirty;
 }
 
-void service_set_tight_disk(struct service *s, bool tight)
+void service_set_wal_room(struct service *s, uint64_t free_bytes)
 {
-    s->tables->tight_disk = tight;
+    s->tables->wal_room = free_bytes;
+}
+
+/* `free_disk` lacks the space that is promised, but includes the free pages of the store's file,
+ * which the WAL can't use.  Deletions free such pages. */
+uint64_t tables_room(const struct service *s)
+{
+    return min_of(s->tables->wal_room, s->free_disk == 0 ? UINT64_MAX : s->free_disk);
 }
 
 uint64_t tables_wake_ms(const struct service *s)
@@ -231,8 +239,7 @@ uint64_t tables_slot(const struct service *s)
 static uint64_t changed_rows_max(const struct service *s)
 {
     enum { FREE_SHARE = 8 };
-    const uint64_t fitting =
-        s->free_disk == 0 ? UINT64_MAX : s->free_disk / FREE_SHARE / TABLES_PAGE_BYTES;
+    const uint64_t fitting = tables_room(s) / FREE_SHARE / TABLES_PAGE_BYTES;
     return min_of(scaled(s, CHANGED_ROWS), max_of(fitting, CHANGED_ROWS_MIN));
 }
 
@@ -382,6 +389,7 @@ bool service_row_damaged(struct service *s, struct bytes key)
 void tables_init(struct service *s)
 {
     s->tables = module_new(s, sizeof *s->tables);
+    s->tables->wal_room = UINT64_MAX;
 }
 
 void tables_free(struct service *s)

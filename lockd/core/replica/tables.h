@@ -9,6 +9,9 @@
 
 enum { TABLES_PAGE_BYTES = 4096 }; /* A changed row may take a whole page of the WAL. */
 
+/* The disk space that a checkpoint can take in the WAL; UINT64_MAX: not known yet. */
+uint64_t tables_room(const struct service *s);
+
 /* Call for each applied entry.  A checkpoint with the changed rows will be due within
  * SERVICE_SET_MS. */
 void tables_applied(struct service *s, const struct paxos_value *value);

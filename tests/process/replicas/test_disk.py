@@ -222,6 +222,34 @@ def _():
         wait_for("a checkpoint", lambda: cell.master().status()["slot_tables"] >= applied)
 
 
+@case("checkpoints fit a nearly full disk, although the store has many free pages", seconds=240)
+def _():
+    large = [f"{NAME}{number}" for number in range(800)]
+    with small_disks(mib=440, count=1) as cell, cell.master().connect() as connection:
+        replica = cell.master()
+        for name in large:
+            connection.call("node.put", name=name, content="x" * 250000)
+        session, numbers = connection.call("session.open", lease_ms=60000)["session"], count(1)
+        for first in range(0, 6000, 100):  # Each ephemeral file is on a page of its own.
+            connection.call("session.keepalive", session=session)
+            answers = pipeline(connection, session, numbers, [
+                request for n in range(first, first + 100) for request in (
+                    ("node.open", {"name": f"/ls/local/{n}", "create": "file", "ephemeral": True}),
+                    ("node.txn", {"then": [{"op": "put", "name": f"/ls/local/{n}{suffix}",
+                                            "content": "x" * 800} for suffix in "abcd"]}))])
+            assert all("result" in answer for answer in answers), answers
+        for name in large:
+            connection.call("node.delete", name=name)
+        replica.terminate()  # This truncates the WAL.
+        fill(replica.folder, leave_mib=24)
+        replica.start()
+        with cell.master().connect() as again:
+            again.call("session.close", session=session, request=next(numbers))
+            wait_for_checkpoint(again)
+        size = (replica.folder / "store.db-wal").stat().st_size
+        assert size < 12 << 20, size
+
+
 @case("a follower that has no room for its snapshot doesn't count as a spare voter", seconds=120)
 def _():
     with small_disks(mib=300) as cell, cell.client() as client:

@@ -352,7 +352,15 @@ static void a_move_needs_disk_space_for_the_nodes_of_its_directory(void **state)
     (void)state;
     enum { NODES = 3, NEEDED_BYTES = NODES * 4096 / 3 * 4, OTHER_NODES = 20 };
     static const uint8_t content[2000];
-    for (uint64_t free_bytes = NEEDED_BYTES - 1; free_bytes <= NEEDED_BYTES; free_bytes++) {
+    static const struct {
+        uint64_t free_bytes, wal_room;
+        enum service_outcome outcome;
+    } rows[] = {
+        {NEEDED_BYTES - 1, NEEDED_BYTES, SERVICE_LOW_SPACE},
+        {1 << 30, NEEDED_BYTES - 1, SERVICE_LOW_SPACE}, /* The store has many free pages. */
+        {NEEDED_BYTES, NEEDED_BYTES, SERVICE_DONE},
+    };
+    for (size_t row = 0; row < sizeof rows / sizeof *rows; row++) {
         struct pair p = group_start(1);
         make_directory(p.east, "/ls/g/d/sub");
         for (unsigned i = 0; i < OTHER_NODES; i++) {
@@ -362,8 +370,8 @@ static void a_move_needs_disk_space_for_the_nodes_of_its_directory(void **state)
             put.content = bytes_of(content, sizeof content);
             assert_int_equal(execute(p.east, &put)->reply.outcome, SERVICE_DONE);
         }
-        assert_int_equal(freeze_with(&p, PAXOS_DISK_LOW, free_bytes),
-                         free_bytes < NEEDED_BYTES ? SERVICE_LOW_SPACE : SERVICE_DONE);
+        service_set_wal_room(p.east->replica[0].s, rows[row].wal_room);
+        assert_int_equal(freeze_with(&p, PAXOS_DISK_LOW, rows[row].free_bytes), rows[row].outcome);
         pair_free(&p);
     }
 }
