@@ -269,6 +269,8 @@ static bool replay_entry(void *context, const struct paxos_entry *entry)
 /* Replays the log up to `last`, with the checkpoints that a running replica would write. */
 static enum store_rc replay_log(struct store *store, struct replay *replay, uint64_t last)
 {
+    (void)store_free_bytes(store);
+    service_set_wal_room(replay->service, store_wal_room(store));
     for (;;) {
         enum store_rc rc =
             store_visit_log(store, replay->next, last, UINT32_MAX, replay_entry, replay);

@@ -7,6 +7,7 @@ import mmap
 import os
 import pathlib
 import shutil
+import sqlite3
 from itertools import count
 
 from harness import znodes
@@ -222,6 +223,25 @@ def _():
         wait_for("a checkpoint", lambda: cell.master().status()["slot_tables"] >= applied)
 
 
+def scatter_ephemeral_files(connection):
+    """Puts each on a page of its own.  Returns the parameters that close their session."""
+    session, numbers = connection.call("session.open", lease_ms=60000)["session"], count(1)
+    for first in range(0, 6000, 100):
+        connection.call("session.keepalive", session=session)
+        answers = pipeline(connection, session, numbers, [
+            request for n in range(first, first + 100) for request in (
+                ("node.open", {"name": f"/ls/local/{n}", "create": "file", "ephemeral": True}),
+                ("node.txn", {"then": [{"op": "put", "name": f"/ls/local/{n}{suffix}",
+                                        "content": "x" * 800} for suffix in "abcd"]}))])
+        assert all("result" in answer for answer in answers), answers
+    return {"session": session, "request": next(numbers)}
+
+
+def check_small_wal(replica):
+    size = (replica.folder / "store.db-wal").stat().st_size
+    assert size < 12 << 20, size
+
+
 @case("checkpoints fit a nearly full disk, although the store has many free pages", seconds=240)
 def _():
     large = [f"{NAME}{number}" for number in range(800)]
@@ -229,25 +249,40 @@ def _():
         replica = cell.master()
         for name in large:
             connection.call("node.put", name=name, content="x" * 250000)
-        session, numbers = connection.call("session.open", lease_ms=60000)["session"], count(1)
-        for first in range(0, 6000, 100):  # Each ephemeral file is on a page of its own.
-            connection.call("session.keepalive", session=session)
-            answers = pipeline(connection, session, numbers, [
-                request for n in range(first, first + 100) for request in (
-                    ("node.open", {"name": f"/ls/local/{n}", "create": "file", "ephemeral": True}),
-                    ("node.txn", {"then": [{"op": "put", "name": f"/ls/local/{n}{suffix}",
-                                            "content": "x" * 800} for suffix in "abcd"]}))])
-            assert all("result" in answer for answer in answers), answers
+        close = scatter_ephemeral_files(connection)
         for name in large:
             connection.call("node.delete", name=name)
         replica.terminate()  # This truncates the WAL.
         fill(replica.folder, leave_mib=24)
         replica.start()
         with cell.master().connect() as again:
-            again.call("session.close", session=session, request=next(numbers))
+            again.call("session.close", **close)
             wait_for_checkpoint(again)
-        size = (replica.folder / "store.db-wal").stat().st_size
-        assert size < 12 << 20, size
+        check_small_wal(replica)
+
+
+@case("the checkpoints of a replay fit a nearly full disk", seconds=240)
+def _():
+    with small_disks(mib=440, count=1) as cell, cell.master().connect() as connection:
+        replica, before = cell.master(), cell.folder / "before.db"
+        close = scatter_ephemeral_files(connection)
+        ok(cell.root("member", "add", "2", cell.new_replica(2).peer))  # The log is kept for it.
+        replica.terminate()
+        shutil.copy(replica.folder / "store.db", before)
+        replica.start()
+        with cell.master().connect() as again:
+            again.call("session.close", **close)
+        replica.terminate()
+        # As if the replica had crashed before the first checkpoint of the session's end.
+        with contextlib.closing(sqlite3.connect(replica.folder / "store.db")) as store:
+            store.execute("ATTACH ? AS old", (str(before),))
+            store.executescript("""
+                DELETE FROM state; INSERT INTO state SELECT * FROM old.state;
+                REPLACE INTO meta SELECT * FROM old.meta WHERE id = 5""")  # The applied slot.
+        fill(replica.folder, leave_mib=20)
+        replica.start()
+        assert refusal(cell, "node.stat", name="/ls/local/5999").name == "no_node"
+        check_small_wal(replica)
 
 
 @case("a follower that has no room for its snapshot doesn't count as a spare voter", seconds=120)
