@@ -16,8 +16,6 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-enum { NOTICE_MS = 10000 }; /* Time for an old majority to elect a master, and be found. */
-
 /* Static, because nothing waits for the thread: a lookup may outlast the loop. */
 static struct {
     atomic_bool is_running; /* The thread owns the other fields meanwhile. */
@@ -46,22 +44,10 @@ static void start_search(const struct config *config)
     }
 }
 
-static bool is_recovered(const struct loop *l)
-{
-    return boot_has_file(l->config, "store.db.before");
-}
-
-/* A restored cell beside a larger one may be a drill. */
+/* A restored cell beside a larger one may be a drill.  A recovered one has its old store. */
 static bool is_twin(const struct loop *l, struct rival rival)
 {
-    return rival.is_alone || (rival.address != NULL && is_recovered(l));
-}
-
-bool loop_yields_to_rival(const struct loop *l)
-{
-    const uint64_t opens_ms = l->started_ms + lease_closed_ms(service_state(l->service));
-    return ev_is_active(&l->rival_timer) && l->master.members.count <= 1 &&
-           l->polled_ms + NOTICE_MS < opens_ms && is_recovered(l);
+    return rival.is_alone || (rival.address != NULL && boot_has_file(l->config, "store.db.before"));
 }
 
 static void on_tick(struct ev_loop *ev, ev_timer *timer, int events)

@@ -163,7 +163,9 @@ void mover_handle_absent(struct mover *m, struct peer *peer)
     } else if (cell->presence == MOVER_SILENT) {
         mover_await(m, peer);
     } else if (cell->presence == MOVER_FOREIGN) {
-        mover_end(m, MOVER_REFUSED, "the cell %.*s belongs to another group, or once did%s",
+        mover_end(m, MOVER_REFUSED,
+                  "the cell %.*s belongs to another group or once did, or all cells of its last "
+                  "map have left this one%s",
                   SHOWN(cell->name),
                   cell->report.membership == GROUP_RESTORED && cell->report.epoch == 1
                       ? "; to correct its --group, stop it, and run: lockd recover --force --group "
