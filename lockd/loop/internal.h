@@ -37,7 +37,6 @@
 #include "lockd/http/stand_in.h"
 #include "lockd/loop/loop.h"
 #include "lockd/metrics/meter.h"
-#include "lockd/os/ancestors.h"
 #include "lockd/os/certificates.h"
 #include "lockd/os/headroom.h"
 #include "lockd/os/last_backup.h"
@@ -159,8 +158,7 @@ struct loop {
     uint64_t end_ticket; /* It stops once this ticket is durable. */
     ev_timer rival_timer; /* Of rival.c. */
     bool has_rival;
-    bool awaits_members;             /* Of orphan.c. */
-    char ancestors[ANCESTORS_BYTES]; /* Of orphan.c. */
+    bool awaits_members; /* Of orphan.c. */
 
     struct store_scrub damage; /* The last damage that was logged. */
 
@@ -340,16 +338,12 @@ const char *loop_limits_warning(const struct loop *l, uint32_t at);
 /* Call when signals are blocked.  May later set `has_rival`, and end the loop. */
 void loop_watch_for_rival(struct loop *l);
 
-/* Would this cell still stop if its old majority returned now? */
-bool loop_yields_to_rival(const struct loop *l);
-
 /* Call loop_open_orphan() before the first turn, and loop_check_members() before each.  The other
- * three are for struct peers_handler. */
+ * two are for struct peers_handler. */
 void loop_open_orphan(struct loop *l);
 void loop_check_members(struct loop *l);
 bool loop_on_peer_refuses(void *context, paxos_id peer);
 void loop_on_ancestors(void *context, paxos_id peer, const char *line);
-const char *loop_ancestors(void *context);
 
 /* Opens the HTTP port, if there is to be one. */
 bool loop_open_http(struct loop *l, char ret_error[CONFIG_ERROR_MAX]);

@@ -4,10 +4,12 @@
  *
  * An old replica that a member refuses asks for that member's ancestors, and the core decides; see
  * lockd/core/replica/orphan.h.  The answer isn't authenticated, so it must have the old cell's id,
- * which the question doesn't reveal.
+ * which the question doesn't reveal.  With TLS, the address must also have shown a certificate of
+ * the cell's CA.
  */
 #include "lockd/loop/internal.h"
 
+#include "lockd/os/ancestors.h"
 #include "lockd/os/clock.h"
 #include "paxos/base/min_max.h"
 
@@ -25,7 +27,9 @@ static uint64_t cell_id(const struct loop *l)
 void loop_open_orphan(struct loop *l)
 {
     const struct config *config = l->config;
-    ancestors_read(config->data_dir, cell_id(l), l->ancestors);
+    char ancestors[ANCESTORS_BYTES];
+    ancestors_read(config->data_dir, cell_id(l), ancestors);
+    peers_set_ancestors(l->peers, ancestors);
     const uint64_t wait_ms = min_of(AWAIT_HEARTBEATS * (uint64_t)config->heartbeat_ms,
                                     2 * (uint64_t)config->master_lease_ms);
     service_await_members(l->service, clock_boottime_ms() + wait_ms);
@@ -53,10 +57,4 @@ void loop_on_ancestors(void *context, paxos_id peer, const char *line)
     if (ancestors_include(line, cell_id(l))) {
         service_peer_descends(l->service, l->polled_ms, peer);
     }
-}
-
-const char *loop_ancestors(void *context)
-{
-    const struct loop *l = context;
-    return loop_yields_to_rival(l) ? "" : l->ancestors;
 }

@@ -47,6 +47,7 @@ struct inbounds {
     uint32_t count;
     struct recent refused;
     char cell[STORE_CELL_MAX];
+    char ancestors[HELLO_REFUSAL_MAX];
     paxos_id replica;
     bool tls_only;
     struct handshake_thread *handshake_thread; /* NULL: there was no connection with TLS. */
@@ -435,7 +436,7 @@ static void begin(struct inbound *in, uint8_t first)
         return;
     }
     if (first == HELLO_ANCESTORS) {
-        answer(in, all->handler.ancestors(all->handler.context));
+        answer(in, all->ancestors);
         return;
     }
     if (first != TLS_FIRST_BYTE && first != HELLO_LINK_TLS) {
@@ -542,6 +543,11 @@ struct inbounds *inbounds_new(struct ev_loop *loop, const struct inbound_handler
     all->tls_only = tls_only;
     snprintf(all->cell, sizeof all->cell, "%s", cell);
     return all;
+}
+
+void inbounds_set_ancestors(struct inbounds *all, const char *line)
+{
+    snprintf(all->ancestors, sizeof all->ancestors, "%s", line);
 }
 
 void inbounds_demand_tls(struct inbounds *all)

@@ -50,7 +50,6 @@ struct inbound_handler {
     /* As in struct peers_handler. */
     struct tls_context *(*certificates)(void *context);
     const char *(*role)(void *context);
-    const char *(*ancestors)(void *context);
     void (*link)(void *context, int fd, const struct address *from, struct tls_context *tls);
     void *context;
 };
@@ -62,6 +61,9 @@ void inbounds_free(struct inbounds *all); /* Takes NULL. */
 
 /* Ends the connections whose certificates `context` refuses. */
 void inbounds_revoke(struct inbounds *all, const struct tls_context *context);
+
+/* See peers_set_ancestors(). */
+void inbounds_set_ancestors(struct inbounds *all, const char *line);
 
 /* Refuses replicas without TLS from now on. */
 void inbounds_demand_tls(struct inbounds *all);

@@ -91,12 +91,6 @@ static const char *inbound_role(void *context)
     return all->handler.role(all->handler.context);
 }
 
-static const char *inbound_ancestors(void *context)
-{
-    struct peers *all = context;
-    return all->handler.ancestors(all->handler.context);
-}
-
 static void on_link(void *context, int fd, const struct address *from, struct tls_context *tls)
 {
     struct peers *all = context;
@@ -214,7 +208,6 @@ struct peers *peers_new(struct ev_loop *loop, const struct peers_config *config,
                                             .link = on_link,
                                             .certificates = inbound_certificates,
                                             .role = inbound_role,
-                                            .ancestors = inbound_ancestors,
                                             .context = all};
     all->inbounds = inbounds_new(loop, &inbound, config->config->cell, config->config->replica,
                                  config->tls_only);
@@ -255,11 +248,16 @@ void peers_start(struct peers *all)
     }
 }
 
+void peers_set_ancestors(struct peers *all, const char *line)
+{
+    inbounds_set_ancestors(all->inbounds, line);
+}
+
 bool peers_are_accounted_for(const struct peers *all)
 {
     for (uint32_t i = 0; i < PEERS_MAX; i++) {
         const struct peer *p = &all->peer[i];
-        const bool is_down = p->failing_ms != 0 && !p->has_refused;
+        const bool is_down = p->failing_ms != 0 && !p->may_descend;
         if (p->id != 0 && p->build == 0 && !is_down) {
             return false;
         }

@@ -56,12 +56,10 @@ struct peers_handler {
     void (*gone)(void *context, uint64_t now_ms, paxos_id peer);
 
     /* See service_peer_refuses().  Called for each attempt to connect.  Returns true to ask the
-     * replica at that address for its cell's ancestors, which ancestors_of() then receives. */
+     * replica at that address for its cell's ancestors, which ancestors_of() then receives.  A
+     * replica of a different CA isn't asked, because drills have their own. */
     bool (*refuses)(void *context, paxos_id peer);
     void (*ancestors_of)(void *context, paxos_id peer, const char *line);
-
-    /* Returns this replica's answer to that question; borrowed. */
-    const char *(*ancestors)(void *context);
 
     /* Returns HELLO_MASTER or HELLO_ONLY_MEMBER while this replica's cell has a master and is in
      * no group, else NULL.  A group's map admits only one cell of each name. */
@@ -123,7 +121,10 @@ void peers_redial(struct peers *all);
 /* Whether the member had a read-only certificate when it last connected to this replica. */
 bool peers_is_read_only(struct peers *all, paxos_id id);
 
-/* Has each member connected to this replica, or turned out to be down? */
+/* Sets the answer to HELLO_ANCESTORS; copies `line`. */
+void peers_set_ancestors(struct peers *all, const char *line);
+
+/* Has each member connected to this replica, or turned out to be down or of a different CA? */
 bool peers_are_accounted_for(const struct peers *all);
 
 /* Whether this replica has failed to connect to the member for some seconds. */

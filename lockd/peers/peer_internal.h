@@ -47,7 +47,7 @@ struct peer {
     struct address resolved; /* What was dialed last. */
     bool is_guess;           /* The peer's name has other addresses, and this one may be unused. */
     uint64_t failing_ms;     /* Since when dialing fails; 0: the last attempt has succeeded. */
-    bool has_refused;        /* It has denied this replica's membership at least once. */
+    bool may_descend;        /* Its last refusal may have come from a descendant of this cell. */
     int fd;       /* CONNECTING and later states; else -1. */
     struct tls_stream *tls; /* NULL: the connection is plain. */
     bool plain; /* Seems to have no TLS: connect without it next time, if that is allowed. */

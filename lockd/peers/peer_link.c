@@ -124,8 +124,8 @@ static bool line_denies_membership(const char *line)
 
 static void on_denied(struct peer *p)
 {
-    p->has_refused = true;
-    if (p->all->handler.refuses(p->all->handler.context, p->id)) {
+    p->may_descend = p->tls == NULL || tls_stream_fault(p->tls) != TLS_FAULT_UNTRUSTED;
+    if (p->all->handler.refuses(p->all->handler.context, p->id) && p->may_descend) {
         inquiry_begin(p);
     }
 }

@@ -15,6 +15,7 @@ import struct
 
 from harness.advice import command, obey, told
 from harness.cell import FIRM, STEADY, Cell, Replica
+from harness.certificates import Authority
 from harness.outcome import fails, ok
 from harness.programs import BUILD, LOCKD, run
 from harness.protection import ADMIN
@@ -134,15 +135,17 @@ def _() -> None:
         check_data(cell)
 
 
-@case("a recovered cell ends if the old majority returns before it has granted a lock")
+@case("a recovered cell ends if the old majority has returned before it")
 def _() -> None:
     with Cell(3, **STEADY) as cell:
         recovered = fill(cell)
         for replica in cell.replicas:
             replica.terminate()
         ok(recovered.lockd("recover", "--force"))
-        for replica in cell.replicas:
+        for replica in cell.replicas[1:]:
             replica.start()
+        cell.master()
+        recovered.start(wait=False)
         wait_for("the end", lambda: "run only one of the copies" in recovered.log(), 20)
         assert recovered.wait_exit() == 1
 
@@ -164,8 +167,7 @@ def check_replaced(old: list[Replica], new: Replica) -> None:
     check_data(cell)
 
 
-@case("an old majority elects no master beside a recovered cell that has grown", seconds=90)
-def _() -> None:
+def check_recovered(grows: bool) -> None:
     with Cell(3, **PATIENT) as cell:
         recovered, old = fill(cell), cell.replicas[1:]
         for replica in cell.replicas:
@@ -174,8 +176,19 @@ def _() -> None:
             ok(recovered.lockd("recover", "--force"))
         cell.replicas = [recovered]
         check_data(cell)
-        add_replica(cell, 4)
+        if grows:
+            add_replica(cell, 4)
         check_replaced(old, recovered)
+
+
+@case("an old majority elects no master beside a recovered cell", seconds=90)
+def _() -> None:
+    check_recovered(grows=False)
+
+
+@case("an old majority elects no master beside a recovered cell that has grown", seconds=90)
+def _() -> None:
+    check_recovered(grows=True)
 
 
 @case("an old majority elects no master beside a restored cell", seconds=90)
@@ -190,29 +203,47 @@ def _() -> None:
         check_replaced(old, restored)
 
 
-@case("a drill at a member's address stops no running cell, and an unrelated cell stops none")
+def restart_all(cell: Cell) -> None:
+    for replica in cell.replicas:
+        replica.kill()
+    check_data(cell)
+
+
+@case("a drill at a member's address doesn't stop a rolling restart")
 def _() -> None:
-    with Cell(3, **STEADY) as cell, Cell(1, **STEADY) as unrelated:
-        drill, live = fill(cell), cell.replicas[1:]
-        fill(unrelated)
+    with Cell(3, **STEADY) as cell:
+        drill = fill(cell)
         restore(drill)
         drill.start()
-        cell.replicas = live
-        for replica in live:
+        cell.replicas.remove(drill)
+        for replica in cell.replicas:
             cell.master()
             cell.wait_settled()
             replica.kill()
             replica.start()
-        cell.master()
+        check_data(cell)
+        drill.kill()
 
-        drill.terminate()
-        drill.wipe()
-        ok(drill.lockd("restore", unrelated.folder / "backup"))
-        drill.start()
-        for replica in live:
-            replica.kill()
-        cell.restart_killed()
-        cell.master()
+
+@case("a cell restarts beside a drill with its own CA, or an unrelated cell, at a member's address")
+def _() -> None:
+    with Cell(3, **STEADY) as cell, Cell(1, **STEADY) as unrelated, Authority() as own:
+        stranger = fill(cell)
+        restore(stranger)
+        files = own.files(own.issue_replica(cell.name, stranger.number, stranger.host))
+        stranger.write_config(peer_tls=files)
+        stranger.start()
+        cell.replicas.remove(stranger)
+        restart_all(cell)
+
+        fill(unrelated)
+        stranger.terminate()
+        stranger.wipe()
+        stranger.write_config(peers={str(stranger.number): stranger.peer})
+        ok(stranger.lockd("restore", unrelated.folder / "backup"))
+        stranger.start()
+        restart_all(cell)
+        stranger.kill()
 
 
 @case("init leads to a running cell, and init --join to a further or a replacing member")

@@ -155,6 +155,7 @@ def _():
         for replica in cell.replicas:
             replica.terminate()
         ok(first.lockd("recover", "--force"))
+        (first.folder / "ancestors").unlink()  # With it, the replica would be an orphan at once.
         first.start()
         clock = cell.folder / "clock"
         clock.write_bytes(bytes(16))
