@@ -129,6 +129,7 @@ void mover_note_deletions(struct mover *m)
                        SHOWN(copy->name), SHOWN(kept->at->cell.name), SHOWN(copy->at->cell.name));
         }
     }
+    m->remembered.deletes_copies |= count > 0;
     if (count > DELETIONS_SHOWN_MAX) {
         mover_note(m, "deleting %" PRIu64 " more such copies", count - DELETIONS_SHOWN_MAX);
     }

@@ -216,6 +216,7 @@ struct mover {
         uint32_t marks_count;
         bool has_used_acls_from; /* A change of this mover has replaced the lost root cell. */
         bool has_checked_copies; /* The mover has looked for duplicates in restored cells. */
+        bool deletes_copies;     /* It has found some that a change deletes. */
         unsigned misses; /* How many searches have failed to find `goal.name`. */
         unsigned copies; /* How many times in a row the ACLs were copied to the cell `copied_to`. */
         uint64_t copied_to;
@@ -405,7 +406,8 @@ bool mover_readmits(const struct mover *m);
  * current.  If so, calls mover_reject(), and returns true. */
 bool mover_refuse_deletions(struct mover *m);
 
-/* Reports the restored copies in `m->names` that the map change is about to delete. */
+/* Reports the restored copies in `m->names` that the map change is about to delete, and
+ * remembers whether there are any. */
 void mover_note_deletions(struct mover *m);
 
 /* ------------------------------------------------------------------ acls.c */

@@ -134,13 +134,14 @@ void mover_send(struct mover *m, struct peer *to, struct group_order order, move
     m->until_answered = true;
 }
 
-/* A large directory may stall its cells for a good part of the pause that is allowed.  So may an
- * OPEN that unpacks one, although the operator has then named no pause. */
+/* A large directory may stall its cells for a good part of the pause that is allowed.  So may the
+ * deletion of its restored copy, and an OPEN that unpacks one, although the operator has then named
+ * no pause. */
 static uint64_t stall_ms(const struct mover *m)
 {
     enum { NODE_BYTES_MIN = 64 }; /* In a payload, roughly. */
     if (m->order.step != GROUP_OPEN || m->order.open.adopt == 0) {
-        return m->migration.large ? m->goal.freeze_ms : 0;
+        return m->migration.large || m->remembered.deletes_copies ? m->goal.freeze_ms : 0;
     }
     const struct group_report *report = &m->asked->cell.report;
     const uint64_t bytes =

@@ -338,6 +338,26 @@ static void test_a_removal_prefers_the_cell_at_its_endpoints(void **state)
     world_end(&w);
 }
 
+static void stall_while_deleting(struct world *w, struct cell *to, const struct group_order *order)
+{
+    if (order->step == GROUP_ASSIGN && order->assign.restored) {
+        to->down = w->now_ms < MOVER_LOST_MS + 2 * MOVER_TIMEOUT_MS_DEFAULT;
+    }
+}
+
+static void test_a_readmission_outwaits_the_deletion_of_a_large_copy(void **state)
+{
+    (void)state;
+    struct world w;
+    struct mover_goal goal = readmit_story(&w);
+    goal.freeze_ms = 2 * MOVER_TIMEOUT_MS_DEFAULT;
+    w.before = stall_while_deleting;
+    succeed(&w, goal);
+    assert_true(w.now_ms >= MOVER_LOST_MS + 2 * MOVER_TIMEOUT_MS_DEFAULT);
+    assert_balanced(&w, A, 3);
+    world_end(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -355,6 +375,7 @@ int main(void)
         cmocka_unit_test(test_the_operator_orders_backups_of_one_epoch),
         cmocka_unit_test(test_a_cell_that_was_given_up_may_have_the_newer_copy),
         cmocka_unit_test(test_a_removal_prefers_the_cell_at_its_endpoints),
+        cmocka_unit_test(test_a_readmission_outwaits_the_deletion_of_a_large_copy),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
