@@ -22,7 +22,7 @@ static void read_file(const char *data_dir, char ret_line[FILE_BYTES])
 {
     char path[PATH_MAX];
     snprintf(path, sizeof path, "%s/ancestors", data_dir);
-    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+    const int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     const ssize_t got = fd >= 0 ? read(fd, ret_line, FILE_BYTES - 1) : 0;
     if (fd >= 0) {
         close(fd);
