@@ -164,8 +164,9 @@ static void log_orphan(struct loop *l, uint64_t now_ms)
                     trace_text("consequence", "this replica doesn't campaign, and sequential reads "
                                               "are refused"),
                     trace_text("help", "keep one of the two cells; to keep this one, as after a "
-                                       "drill, stop the other, wait a minute, and restart this "
-                                       "replica; otherwise stop it, and see `lockctl health`"));
+                                       "drill, stop the other, move its stores away, wait a "
+                                       "minute, and restart this replica; otherwise stop it, and "
+                                       "see `lockctl health`"));
     } else if (is_orphaned && !was_orphaned) {
         trace_event(TRACE_ERROR, "replica.orphaned", trace_number("peer", orphan.peer),
                     trace_text("reason", orphan.cause == SERVICE_ORPHAN_OTHER_CELL
