@@ -188,21 +188,26 @@ static bool may_delete_elsewhere(const struct list *calls)
     return false;
 }
 
-/* Returns whether one of the calls releases a lock or closes a handle. */
-static bool has_release(const struct list *calls)
+/* Returns whether one of the calls releases a lock or closes a handle that may be in any cell.  If
+ * the program waits for the call, its location is still tracked, and makes the right per-cell
+ * sessions essential. */
+static bool has_untracked_release(const struct list *calls)
 {
     for (struct list *at = calls->next; at != calls; at = at->next) {
-        const enum operation method = LIST_ELEMENT(at, struct call, at)->request.method;
-        if (method == OP_LOCK_RELEASE || method == OP_NODE_CLOSE) {
+        const struct call *c = LIST_ELEMENT(at, struct call, at);
+        const enum operation method = c->request.method;
+        if ((method == OP_LOCK_RELEASE || method == OP_NODE_CLOSE) && c->lock == NULL &&
+            c->handle == NULL) {
             return true;
         }
     }
     return false;
 }
 
-static bool queue_has_release(const struct call_queue *q)
+static bool queue_has_untracked_release(const struct call_queue *q)
 {
-    return has_release(&q->sent) || has_release(&q->paused) || has_release(&q->unsent);
+    return has_untracked_release(&q->sent) || has_untracked_release(&q->paused) ||
+           has_untracked_release(&q->unsent);
 }
 
 /* Returns whether a lock or handle could stay held forever, although the program is releasing it.
@@ -212,11 +217,11 @@ static bool queue_has_release(const struct call_queue *q)
  * alive. */
 static bool may_strand_release(const struct lockd_session *cs)
 {
-    bool is_freeing =
-        queue_has_release(&cs->queue) || queue_has_release(&cs->cell_session.parent->queue);
+    bool is_freeing = queue_has_untracked_release(&cs->queue) ||
+                      queue_has_untracked_release(&cs->cell_session.parent->queue);
     FOR_EACH_CELL_SESSION(other, cs->cell_session.parent)
     {
-        is_freeing = is_freeing || queue_has_release(&other->queue);
+        is_freeing = is_freeing || queue_has_untracked_release(&other->queue);
     }
     return is_freeing && cs->state == LOCKD_EXPIRED && binding_exists(cs);
 }

@@ -401,6 +401,23 @@ static void test_unfinished_release_of_a_bound_session(void **state)
     assert_int_equal(engine_session_state(s), LOCKD_EXPIRED);
 }
 
+/* EAST stops while its session is still bound, but the lock is known to have left it. */
+static void test_release_at_another_cell_outlasts_a_bound_session(void **state)
+{
+    struct cells *g = *state;
+    struct outcome o = {.times = 0};
+    struct lockd_session *s = session_in(g, /* cache= */ false);
+    struct lockd_lock *lock = hold_at(g, EAST, s, LOCK);
+    answer_ok(g, EAST, request_binding(g, EAST, WEST));
+    cut(g, EAST, /* down= */ true);
+    show_holder(g, WEST, awaited(g, WEST, OP_LOCK_LIST), g->of[WEST].session);
+    assert_int_equal(engine_release(lock, g->now_ms, 2 * FOR_GOOD_MS, done, &o), LOCKD_OK);
+    got(g, WEST, OP_LOCK_RELEASE);
+    pass(g, FOR_GOOD_MS);
+    assert_never_left_safe(g);
+    assert_int_equal(o.times, 0);
+}
+
 static void test_release_that_an_ended_cell_session_may_have_executed(void **state)
 {
     struct cells *g = *state;
@@ -495,6 +512,7 @@ int main(void)
         GROUP_TEST(test_node_of_another_opener_proves_nothing),
         GROUP_TEST(test_session_at_a_removed_cell_is_closed),
         GROUP_TEST(test_unfinished_release_of_a_bound_session),
+        GROUP_TEST(test_release_at_another_cell_outlasts_a_bound_session),
         GROUP_TEST(test_release_that_an_ended_cell_session_may_have_executed),
         GROUP_TEST(test_close_closes_every_cell_session),
         GROUP_TEST(test_close_reports_that_an_operator_came_first),
