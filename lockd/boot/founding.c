@@ -27,8 +27,8 @@ static bool write_name(int folder, const char *name)
         return unlinkat(folder, file_name, /* flags= */ 0) == 0 ? fsync(folder) == 0
                                                                 : errno == ENOENT;
     }
-    const int fd =
-        openat(folder, file_name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+    const int fd = openat(folder, file_name,
+                          O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
     if (fd < 0) {
         return false;
     }
@@ -40,7 +40,7 @@ static bool write_name(int folder, const char *name)
 /* Leaves `name` as it is if the file is damaged. */
 static void read_name(int folder, char name[LEASE_PRINCIPAL_MAX + 1])
 {
-    const int fd = openat(folder, file_name, O_RDONLY | O_CLOEXEC);
+    const int fd = openat(folder, file_name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0) {
         if (errno == ENOENT) {
             *name = '\0';

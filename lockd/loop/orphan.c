@@ -11,6 +11,7 @@
 
 #include "lockd/os/ancestors.h"
 #include "lockd/os/clock.h"
+#include "lockd/os/trace.h"
 #include "paxos/base/min_max.h"
 
 static_assert((int)ANCESTORS_BYTES < (int)HELLO_REFUSAL_MAX, "the answer fits");
@@ -28,7 +29,12 @@ void loop_open_orphan(struct loop *l)
 {
     const struct config *config = l->config;
     char ancestors[ANCESTORS_BYTES];
-    ancestors_read(config->data_dir, cell_id(l), ancestors);
+    if (!ancestors_read(config->data_dir, cell_id(l), ancestors)) {
+        trace_event(TRACE_WARN, "ancestors.unknown",
+                    trace_text("reason", "the file ancestors in data_dir is unreadable or damaged"),
+                    trace_text("help", "a majority of the replaced cell could serve beside this "
+                                       "one; destroy its stores, and then delete the file"));
+    }
     peers_set_ancestors(l->peers, ancestors);
     const uint64_t wait_ms = min_of(AWAIT_HEARTBEATS * (uint64_t)config->heartbeat_ms,
                                     2 * (uint64_t)config->master_lease_ms);

@@ -22,8 +22,9 @@ enum {
  * listed so far.  False: see errno. */
 bool ancestors_add(const char *data_dir, uint64_t cell, uint64_t parent);
 
-/* Returns the ancestors as a line; "" if the file is missing, or belongs to a different cell. */
-void ancestors_read(const char *data_dir, uint64_t cell, char ret_line[ANCESTORS_BYTES]);
+/* Returns the ancestors as a line; "" if the file is missing, or belongs to a different cell.
+ * False: it is unreadable or damaged, and the line is "" too. */
+bool ancestors_read(const char *data_dir, uint64_t cell, char ret_line[ANCESTORS_BYTES]);
 
 bool ancestors_include(const char *line, uint64_t cell);
 

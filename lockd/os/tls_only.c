@@ -30,7 +30,7 @@ bool tls_only_write(const char *data_dir)
 {
     char path[PATH_MAX];
     path_of(data_dir, path);
-    const int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    const int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NONBLOCK | O_CLOEXEC, 0600);
     if (fd < 0) {
         return false;
     }

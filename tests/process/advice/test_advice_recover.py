@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import os
 import pathlib
 import re
 import shutil
@@ -201,6 +202,33 @@ def _() -> None:
         cell.replicas = [restored]
         check_data(cell)
         check_replaced(old, restored)
+
+
+@case("a replica serves without a damaged file of ancestors, and warns of the old majority")
+def _() -> None:
+    with Cell(1, **STEADY) as cell:
+        replica = fill(cell)
+        file = replica.folder / "ancestors"
+        replica.terminate()
+        ok(replica.lockd("recover", "--force"))
+        check_data(cell)
+        assert "ancestors.unknown" not in replica.log()
+        replica.terminate()
+        file.write_text("")
+        check_data(cell)
+        assert "ancestors.unknown" in replica.log()
+
+
+@case("no command blocks on a pipe in place of a small file in data_dir")
+def _() -> None:
+    with Cell(1, **STEADY) as cell:
+        replica = fill(cell)
+        replica.terminate()
+        for name in ("ancestors", "first-admin", "peers-use-tls"):
+            (replica.folder / name).unlink(missing_ok=True)
+            os.mkfifo(replica.folder / name)
+        assert b'"ancestors" wasn\'t written' in replica.lockd("recover", "--force").stderr
+        check_data(cell)
 
 
 def restart_all(cell: Cell) -> None:
