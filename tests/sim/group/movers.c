@@ -296,27 +296,22 @@ static bool is_survivor(const struct cell *c)
            !lease_group_is_leaving(c->state);
 }
 
-/* The operator passes --no-survivor only if it is true.  Giving a survivor's endpoints isn't
- * enough, because that cell may be lost and restored while the command runs. */
-static bool has_survivor(const struct group *g)
+/* NULL: there is none. */
+static const struct cell *first_survivor(const struct group *g)
 {
     for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
         if (is_survivor(c)) {
-            return true;
+            return c;
         }
     }
-    return false;
+    return NULL;
 }
 
 /* Returns the name of the cell whose ACLs the operator keeps if the root cell is lost. */
 static struct bytes source_of_acls(const struct group *g)
 {
-    for (const struct cell *c = g->cells; c < g->cells + g->plan.cells; c++) {
-        if (is_survivor(c)) {
-            return bytes_of_string(c->name);
-        }
-    }
-    return bytes_of(NULL, 0);
+    const struct cell *c = first_survivor(g);
+    return c != NULL ? bytes_of_string(c->name) : bytes_of(NULL, 0);
 }
 
 static void launch(struct group *g, uint32_t who, struct mover_goal goal)
@@ -332,7 +327,9 @@ static void launch(struct group *g, uint32_t who, struct mover_goal goal)
                 goal.has_weight ? (int)goal.weight : -1);
     sometimes_if(movers_running(g) != NULL, movers_overlap);
     p->goal = goal;
-    p->goal.no_survivor = g->disasters != NULL ? goal.no_survivor : !has_survivor(g);
+    /* The operator passes --no-survivor only if it is true.  Giving a survivor's endpoints isn't
+     * enough, because that cell may be lost and restored while the command runs. */
+    p->goal.no_survivor = g->disasters != NULL ? goal.no_survivor : first_survivor(g) == NULL;
     p->outcome = MOVER_CONTENDED;
     snprintf(p->text, sizeof p->text, "killed");
     p->goal.discards_duplicates = true;
@@ -380,6 +377,13 @@ static void run_goal(struct group *g, struct mover_goal goal)
     const struct mover_process *p = &g->movers->all[0];
     launch(g, /* who= */ 0, goal);
     group_run_until(g, movers_running, GOAL_WITHIN_S);
+    /* An operator who has named a leaving cell follows the advice to name a survivor. */
+    if (strstr(p->text, "give a cell that has survived") != NULL && first_survivor(g) != NULL &&
+        !is_survivor(cell_at(g, goal.entry, /* ret_replica= */ NULL))) {
+        goal.entry = bytes_of_string(first_survivor(g)->endpoints);
+        launch(g, /* who= */ 0, goal);
+        group_run_until(g, movers_running, GOAL_WITHIN_S);
+    }
     const bool was_removed = p->goal.lost && p->outcome == MOVER_NOT_FOUND;
     if (p->outcome != MOVER_DONE && !was_removed) {
         world_fail(&g->world, "liveness", "after the faults, a mover fails: %s", p->text);
