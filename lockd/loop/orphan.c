@@ -32,8 +32,8 @@ void loop_open_orphan(struct loop *l)
     if (!ancestors_read(config->data_dir, cell_id(l), ancestors)) {
         trace_event(TRACE_WARN, "ancestors.unknown",
                     trace_text("reason", "the file ancestors in data_dir is unreadable or damaged"),
-                    trace_text("help", "a majority of the replaced cell could serve beside this "
-                                       "one; destroy its stores, and then delete the file"));
+                    trace_text("help", "a majority of the old cell could serve beside this one; "
+                                       "destroy the old cell's stores, then delete the file"));
     }
     peers_set_ancestors(l->peers, ancestors);
     const uint64_t wait_ms = min_of(AWAIT_HEARTBEATS * (uint64_t)config->heartbeat_ms,

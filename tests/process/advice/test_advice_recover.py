@@ -204,7 +204,7 @@ def _() -> None:
         check_replaced(old, restored)
 
 
-@case("a replica serves without a damaged file of ancestors, and warns of the old majority")
+@case("a replica serves although its file of ancestors is damaged, and logs a warning")
 def _() -> None:
     with Cell(1, **STEADY) as cell:
         replica = fill(cell)
