@@ -456,6 +456,9 @@ async def main():
     sessions = [cell.current for cell in Cell.known.values() if cell.current is not None]
     # A session whose cell is out of reach expires by itself.
     await asyncio.gather(*(session.close() for session in sessions if session.is_valid()))
+    # asyncio.run() would cancel the other tasks and wait for them.  One that reconnects to a dead
+    # cell may never end, because wait_for() can swallow a cancellation before Python 3.12.
+    os._exit(0)
 
 
 asyncio.run(main())
