@@ -11,8 +11,9 @@
 
 enum {
     POLL_US = 100000,
-    /* A transaction ahead of the call may wait 2 s for its votes before it stalls. */
-    UNOBSTRUCTED_US_MAX = 3500000,
+    /* A cross-cell transaction waits this long for its votes before it stalls. */
+    VOTES_US = 2000000,
+    RETRIES_US = 1500000,
     /* A reservation of a lock's own name delays its release until the voting is over. */
     VOTING_US = 3000000,
     RECENT_OPS = 400,
@@ -72,6 +73,20 @@ static bool is_obstructed(const struct group *g, const struct op *op)
     return found;
 }
 
+/* Returns how long a call may take while its name is available.  The cross-cell transactions ahead
+ * of it may be queued behind each other, and then wait for their votes in turn. */
+static uint64_t allowed_us(const struct users *all, const struct op *op)
+{
+    uint64_t ahead = 0;
+    for (uint64_t id = op->first_op; id < op->id; id++) {
+        const struct op *earlier = all->ops[id - 1];
+        ahead += earlier->first_op == op->first_op && earlier->txn != NULL &&
+                 __builtin_popcount(earlier->txn->tops) > 1 &&
+                 (!earlier->over || earlier->ended_us > op->unobstructed_us);
+    }
+    return RETRIES_US + VOTES_US * (ahead > 1 ? ahead : 1);
+}
+
 static void on_poll(struct world *w, const struct event *event)
 {
     const struct group *g = group_of(w);
@@ -84,7 +99,7 @@ static void on_poll(struct world *w, const struct event *event)
         }
         if (op->unobstructed_us == 0 || is_obstructed(g, op)) {
             op->unobstructed_us = w->now_us;
-        } else if (w->now_us - op->unobstructed_us > UNOBSTRUCTED_US_MAX) {
+        } else if (w->now_us - op->unobstructed_us > allowed_us(all, op)) {
             op_fail(op, "pause", "is held up although its own name is available");
         }
     }
