@@ -553,6 +553,11 @@ bool boot_open(const struct config *config, struct booted *ret_booted,
     if (*detail != '\0') {
         log_repaired(detail);
     }
+    if (!boot_read_ancestors(config, &booted.ancestors, ret_error)) {
+        *ret_failure = BOOT_TROUBLE;
+        boot_close(&booted);
+        return false;
+    }
     if (!open_with_repair(config, &booted, ret_failure, ret_error)) {
         boot_close(&booted);
         return false;

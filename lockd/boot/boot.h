@@ -8,6 +8,7 @@
 #include "lease/api/group_map.h"
 #include "lockd/config/config.h"
 #include "lockd/core/service.h"
+#include "lockd/os/ancestors.h"
 #include "lockd/store/store.h"
 
 #include <stdio.h>
@@ -27,6 +28,7 @@ struct booted {
     struct service *service; /* Already started. */
     struct store_identity identity;
     struct paxos_members members;
+    struct ancestors ancestors;
     uint64_t seed; /* For random numbers outside the service. */
 };
 

@@ -33,6 +33,11 @@ struct lease_state *boot_salvage(struct store *store, const struct store_boot *b
 /* Uses malloc(), and ends the process when memory runs out. */
 extern const struct lease_allocator boot_allocator;
 
+/* Fails if the file is damaged or unreadable, because an old majority could then return
+ * unnoticed. */
+bool boot_read_ancestors(const struct config *config, struct ancestors *ret_file,
+                         char ret_error[BOOT_ERROR_MAX]);
+
 /* The first administrator with which this replica founds its cell, or has founded it; "" if
  * there is none. */
 bool boot_first_admin(const struct config *config, const struct paxos_hard *hard,

@@ -122,6 +122,22 @@ bool boot_has_file(const struct config *config, const char *name)
     return access(path, F_OK) == 0;
 }
 
+bool boot_read_ancestors(const struct config *config, struct ancestors *ret_file,
+                         char ret_error[BOOT_ERROR_MAX])
+{
+    if (ancestors_read(config->data_dir, ret_file)) {
+        return true;
+    }
+    snprintf(ret_error, BOOT_ERROR_MAX,
+             "%s/ancestors %s%s.  It lists the cells that earlier recoveries or restores have "
+             "replaced, and keeps their replicas from granting the same locks.  If you can't "
+             "repair it, make sure that those replicas never start again, and then delete this "
+             "file",
+             config->data_dir, errno == EBADMSG ? "is damaged" : "can't be read: ",
+             errno == EBADMSG ? "" : strerror(errno));
+    return false;
+}
+
 bool boot_check_not_rescued(const struct config *config, char ret_error[BOOT_ERROR_MAX])
 {
     if (boot_has_file(config, "store.db") || !boot_has_file(config, "store.db.rescued")) {
@@ -521,7 +537,9 @@ bool boot_recover(const struct config *config, uint64_t wall_ms, struct boot_opt
                                 .state = lease_new(&boot_allocator, &limits),
                                 .options = options,
                                 .losses = losses};
-    const bool good = recover(&recovery, store, written_ms, wall_ms, ret_cell, ret_error);
+    struct ancestors ancestors;
+    const bool good = boot_read_ancestors(config, &ancestors, ret_error) &&
+                      recover(&recovery, store, written_ms, wall_ms, ret_cell, ret_error);
     lease_free(recovery.state);
     store_close(store);
     return good;
@@ -576,6 +594,8 @@ bool boot_restore(const struct config *config, const char *file, uint64_t wall_m
                 check_clock(&recovery, wall_ms, ret_error);
     /* Not earlier, because the backup may be readable only by the superuser. */
     good = good && owner_hand_over(config, ret_error);
+    struct ancestors ancestors;
+    good = good && boot_read_ancestors(config, &ancestors, ret_error);
     if (good) {
         struct paxos_members members =
             boot_configured_members(config, /* identity= */ 0, /* join= */ false);

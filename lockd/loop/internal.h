@@ -340,7 +340,7 @@ void loop_watch_for_rival(struct loop *l);
 
 /* Call loop_open_orphan() before the first turn, and loop_check_members() before each.  The other
  * two are for struct peers_handler. */
-void loop_open_orphan(struct loop *l);
+void loop_open_orphan(struct loop *l, const struct ancestors *ancestors);
 void loop_check_members(struct loop *l);
 bool loop_on_peer_refuses(void *context, paxos_id peer);
 void loop_on_ancestors(void *context, paxos_id peer, const char *line);

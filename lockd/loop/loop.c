@@ -661,7 +661,7 @@ static bool open_loop(struct loop *l, const struct booted *booted,
     }
     loop_watch_certificates(l);
     loop_watch_for_rival(l);
-    loop_open_orphan(l);
+    loop_open_orphan(l, &booted->ancestors);
     loop_notify_start(l);
     service_warn_of_stalls(l->service, on_stall_ahead, l);
     return true;

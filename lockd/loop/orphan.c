@@ -11,7 +11,6 @@
 
 #include "lockd/os/ancestors.h"
 #include "lockd/os/clock.h"
-#include "lockd/os/trace.h"
 #include "paxos/base/min_max.h"
 
 static_assert((int)ANCESTORS_BYTES < (int)HELLO_REFUSAL_MAX, "the answer fits");
@@ -25,17 +24,10 @@ static uint64_t cell_id(const struct loop *l)
     return status.paxos.cell;
 }
 
-void loop_open_orphan(struct loop *l)
+void loop_open_orphan(struct loop *l, const struct ancestors *ancestors)
 {
     const struct config *config = l->config;
-    char ancestors[ANCESTORS_BYTES];
-    if (!ancestors_read(config->data_dir, cell_id(l), ancestors)) {
-        trace_event(TRACE_WARN, "ancestors.unknown",
-                    trace_text("reason", "the file ancestors in data_dir is unreadable or damaged"),
-                    trace_text("help", "a majority of the old cell could serve beside this one; "
-                                       "destroy the old cell's stores, then delete the file"));
-    }
-    peers_set_ancestors(l->peers, ancestors);
+    peers_set_ancestors(l->peers, ancestors_of(ancestors, cell_id(l)));
     const uint64_t wait_ms = min_of(AWAIT_HEARTBEATS * (uint64_t)config->heartbeat_ms,
                                     2 * (uint64_t)config->master_lease_ms);
     service_await_members(l->service, clock_boottime_ms() + wait_ms);

@@ -4,6 +4,8 @@
  */
 #include "lockd/os/ancestors.h"
 
+#include "paxos/base/hash.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -12,50 +14,56 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { FILE_BYTES = ANCESTORS_ID_BYTES + ANCESTORS_BYTES };
+enum { LINE_BYTES = sizeof(struct ancestors) + ANCESTORS_ID_BYTES + 1 };
 
 static void format_id(uint64_t cell, char ret_id[ANCESTORS_ID_BYTES])
 {
     snprintf(ret_id, ANCESTORS_ID_BYTES, "%016" PRIx64, cell);
 }
 
-/* False: the file exists, but is unreadable or damaged. */
-static bool read_file(const char *data_dir, char ret_line[FILE_BYTES])
+static void format_line(const struct ancestors *file, char ret_line[LINE_BYTES])
 {
-    char path[PATH_MAX];
-    snprintf(path, sizeof path, "%s/ancestors", data_dir);
-    const int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    const bool is_missing = fd < 0 && errno == ENOENT;
-    const ssize_t got = fd >= 0 ? read(fd, ret_line, FILE_BYTES - 1) : 0;
-    if (fd >= 0) {
-        close(fd);
-    }
-    ret_line[got > 0 ? got : 0] = '\0';
-    ret_line[strspn(ret_line, "0123456789abcdef ")] = '\0';
-    return is_missing || strlen(ret_line) >= ANCESTORS_ID_BYTES;
+    snprintf(ret_line, LINE_BYTES, "%s %016" PRIx64 "\n", file->ids,
+             hash64(file->ids, strlen(file->ids)));
 }
 
-bool ancestors_add(const char *data_dir, uint64_t cell, uint64_t parent)
+bool ancestors_read(const char *data_dir, struct ancestors *ret_file)
 {
-    char earlier[FILE_BYTES], own[ANCESTORS_ID_BYTES], added[ANCESTORS_ID_BYTES];
-    char line[2 * ANCESTORS_ID_BYTES + FILE_BYTES];
-    (void)read_file(data_dir, earlier);
-    format_id(cell, own);
-    format_id(parent, added);
-    if (parent == 0 || strncmp(earlier, added, strlen(added)) == 0) {
-        snprintf(line, sizeof line, "%s %s", own, earlier);
-    } else {
-        snprintf(line, sizeof line, "%s %s %s", own, added, earlier);
+    char path[PATH_MAX], line[LINE_BYTES], expected[LINE_BYTES];
+    *ret_file = (struct ancestors){0};
+    snprintf(path, sizeof path, "%s/ancestors", data_dir);
+    const int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0) {
+        return errno == ENOENT || errno == ENOTDIR;
     }
+    const ssize_t got = read(fd, line, sizeof line);
+    const int error = got < 0 ? errno : EBADMSG;
+    close(fd);
+    const ssize_t size = got - ANCESTORS_ID_BYTES - 1;
+    if (size > 0 && (size_t)size < sizeof ret_file->ids) {
+        memcpy(ret_file->ids, line, (size_t)size);
+        format_line(ret_file, expected);
+        if (strlen(expected) == (size_t)got && memcmp(expected, line, (size_t)got) == 0) {
+            return true;
+        }
+    }
+    errno = error;
+    return false;
+}
 
+/* Replaces the file atomically, so that a crash keeps the earlier ancestors. */
+static bool write_file(const char *data_dir, const struct ancestors *file)
+{
+    char line[LINE_BYTES];
+    format_line(file, line);
     const int dir = open(data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir < 0) {
         return false;
     }
-    const int fd =
-        openat(dir, "ancestors", O_WRONLY | O_CREAT | O_TRUNC | O_NONBLOCK | O_CLOEXEC, 0600);
-    const bool is_saved = fd >= 0 && dprintf(fd, "%.*s\n", FILE_BYTES - 1, line) > 0 &&
-                          fsync(fd) == 0 && fsync(dir) == 0;
+    (void)unlinkat(dir, "ancestors.new", 0); /* Left by a crash. */
+    const int fd = openat(dir, "ancestors.new", O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    const bool is_saved = fd >= 0 && dprintf(fd, "%s", line) > 0 && fsync(fd) == 0 &&
+                          renameat(dir, "ancestors.new", dir, "ancestors") == 0 && fsync(dir) == 0;
     if (fd >= 0) {
         close(fd);
     }
@@ -63,14 +71,40 @@ bool ancestors_add(const char *data_dir, uint64_t cell, uint64_t parent)
     return is_saved;
 }
 
-bool ancestors_read(const char *data_dir, uint64_t cell, char ret_line[ANCESTORS_BYTES])
+static bool begins_with(const struct ancestors *file, uint64_t cell)
 {
-    char line[FILE_BYTES], own[ANCESTORS_ID_BYTES];
-    const bool is_intact = read_file(data_dir, line);
-    format_id(cell, own);
-    const bool is_own = strlen(line) >= ANCESTORS_ID_BYTES && strncmp(line, own, strlen(own)) == 0;
-    snprintf(ret_line, ANCESTORS_BYTES, "%s", is_own ? line + ANCESTORS_ID_BYTES : "");
-    return is_intact;
+    char id[ANCESTORS_ID_BYTES];
+    format_id(cell, id);
+    return strncmp(file->ids, id, strlen(id)) == 0;
+}
+
+/* Forgets the oldest id if there is no room. */
+static void prepend(struct ancestors *file, uint64_t cell)
+{
+    const struct ancestors earlier = *file;
+    format_id(cell, file->ids);
+    if (earlier.ids[0] != '\0') {
+        file->ids[ANCESTORS_ID_BYTES - 1] = ' ';
+        memcpy(file->ids + ANCESTORS_ID_BYTES, earlier.ids, ANCESTORS_BYTES - 1);
+    }
+}
+
+bool ancestors_add(const char *data_dir, uint64_t cell, uint64_t parent)
+{
+    struct ancestors file;
+    if (!ancestors_read(data_dir, &file)) {
+        return false;
+    }
+    if (parent != 0 && !begins_with(&file, parent)) {
+        prepend(&file, parent);
+    }
+    prepend(&file, cell);
+    return write_file(data_dir, &file);
+}
+
+const char *ancestors_of(const struct ancestors *file, uint64_t cell)
+{
+    return begins_with(file, cell) ? file->ids + ANCESTORS_ID_BYTES : "";
 }
 
 bool ancestors_include(const char *line, uint64_t cell)

@@ -3,8 +3,9 @@
  * ancestors.h -- remembers which cells a recovered or restored cell has replaced.
  *
  * The file `ancestors` in data_dir has one line of cell ids, in hex and separated by blanks: the id
- * of the cell that was made there, and then its *ancestors*, newest first.  The replica names them
- * to old members that return; see lockd/core/replica/orphan.h.
+ * of the cell that was made there, and then its *ancestors*, newest first.  The line ends with a
+ * blank and the hash64() of the ids.  The replica names the ancestors to old members that return;
+ * see lockd/core/replica/orphan.h.
  */
 #ifndef LOCKD_OS_ANCESTORS_H
 #define LOCKD_OS_ANCESTORS_H
@@ -18,13 +19,20 @@ enum {
     ANCESTORS_BYTES = ANCESTORS_MAX * ANCESTORS_ID_BYTES,
 };
 
+/* The file's line without the checksum. */
+struct ancestors {
+    char ids[ANCESTORS_ID_BYTES + ANCESTORS_BYTES];
+};
+
 /* Records durably that `cell` replaces `parent` (0: unknown), and the cells that the file has
  * listed so far.  False: see errno. */
 bool ancestors_add(const char *data_dir, uint64_t cell, uint64_t parent);
 
-/* Returns the ancestors as a line; "" if the file is missing, or belongs to a different cell.
- * False: it is unreadable or damaged, and the line is "" too. */
-bool ancestors_read(const char *data_dir, uint64_t cell, char ret_line[ANCESTORS_BYTES]);
+/* A missing file has no ids.  False: see errno, which is EBADMSG if the file is damaged. */
+bool ancestors_read(const char *data_dir, struct ancestors *ret_file);
+
+/* Returns the cell's ancestors as a line; "" if the file belongs to a different cell. */
+const char *ancestors_of(const struct ancestors *file, uint64_t cell);
 
 bool ancestors_include(const char *line, uint64_t cell);
 

@@ -204,19 +204,24 @@ def _() -> None:
         check_replaced(old, restored)
 
 
-@case("a replica serves although its file of ancestors is damaged, and logs a warning")
+@case("a damaged file of ancestors stops start, recover and restore until it is deleted")
 def _() -> None:
     with Cell(1, **STEADY) as cell:
         replica = fill(cell)
-        file = replica.folder / "ancestors"
+        file, store = replica.folder / "ancestors", replica.folder / "store.db"
         replica.terminate()
         ok(replica.lockd("recover", "--force"))
+        file.write_text(file.read_text()[:24])
+        before = store.read_bytes()
+        fails(1, replica.lockd("recover", "--force"), f"{file} is damaged")
+        assert store.read_bytes() == before
+        store.rename(cell.folder / "aside")
+        fails(1, replica.lockd("restore", cell.folder / "backup"), f"{file} is damaged")
+        assert not store.exists()
+        (cell.folder / "aside").rename(store)
+        told(fails(1, replica.lockd(), f"{file} is damaged"), "and then delete this file")
+        file.unlink()
         check_data(cell)
-        assert "ancestors.unknown" not in replica.log()
-        replica.terminate()
-        file.write_text("")
-        check_data(cell)
-        assert "ancestors.unknown" in replica.log()
 
 
 @case("no command blocks on a pipe in place of a small file in data_dir")
@@ -227,7 +232,9 @@ def _() -> None:
         for name in ("ancestors", "first-admin", "peers-use-tls"):
             (replica.folder / name).unlink(missing_ok=True)
             os.mkfifo(replica.folder / name)
-        assert b'"ancestors" wasn\'t written' in replica.lockd("recover", "--force").stderr
+        fails(1, replica.lockd("recover", "--force"), "ancestors is damaged")
+        (replica.folder / "ancestors").unlink()
+        ok(replica.lockd("recover", "--force"))
         check_data(cell)
 
 

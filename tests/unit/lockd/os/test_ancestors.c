@@ -9,8 +9,10 @@
 
 #include <cmocka.h>
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -21,9 +23,25 @@ static char path[sizeof folder + sizeof "/ancestors"];
 
 static bool descends(uint64_t cell, uint64_t ancestor)
 {
-    char line[ANCESTORS_BYTES];
-    ancestors_read(folder, cell, line);
-    return ancestors_include(line, ancestor);
+    struct ancestors file;
+    assert_true(ancestors_read(folder, &file));
+    return ancestors_include(ancestors_of(&file, cell), ancestor);
+}
+
+static void assert_damaged(void)
+{
+    struct ancestors file;
+    assert_false(ancestors_read(folder, &file));
+    assert_int_equal(errno, EBADMSG);
+    assert_false(ancestors_add(folder, 2, 1));
+}
+
+static void write_file(const char *text, size_t size)
+{
+    FILE *file = fopen(path, "w");
+    assert_non_null(file);
+    assert_int_equal(fwrite(text, 1, size, file), size);
+    assert_int_equal(fclose(file), 0);
 }
 
 static void repeated_recoveries_keep_the_newest_ancestors(void **state)
@@ -39,12 +57,35 @@ static void repeated_recoveries_keep_the_newest_ancestors(void **state)
     assert_int_equal(unlink(path), 0);
 }
 
-static void a_missing_file_or_a_pipe_names_no_ancestor(void **state)
+static void a_missing_file_is_no_damage_but_a_pipe_is(void **state)
 {
     (void)state;
     assert_false(descends(2, 1));
     assert_int_equal(mkfifo(path, 0600), 0);
-    assert_false(descends(2, 1));
+    assert_damaged();
+    assert_int_equal(unlink(path), 0);
+}
+
+static void each_truncation_and_each_flipped_bit_is_noticed(void **state)
+{
+    (void)state;
+    /* Also a sample of the format, which later builds must read. */
+    char text[] = "0000000000000002 0000000000000001 18761d3a45d7d45b\n";
+    const size_t size = strlen(text);
+    write_file(text, size);
+    assert_true(descends(2, 1));
+    write_file(text, size + 1);
+    assert_damaged();
+    for (size_t at = 0; at < size; at++) {
+        write_file(text, at);
+        assert_damaged();
+        for (int bit = 0; bit < 8; bit++) {
+            text[at] = (char)(text[at] ^ 1 << bit);
+            write_file(text, size);
+            assert_damaged();
+            text[at] = (char)(text[at] ^ 1 << bit);
+        }
+    }
     assert_int_equal(unlink(path), 0);
 }
 
@@ -52,7 +93,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(repeated_recoveries_keep_the_newest_ancestors),
-        cmocka_unit_test(a_missing_file_or_a_pipe_names_no_ancestor),
+        cmocka_unit_test(a_missing_file_is_no_damage_but_a_pipe_is),
+        cmocka_unit_test(each_truncation_and_each_flipped_bit_is_noticed),
     };
     if (mkdtemp(folder) == NULL) {
         return 1;
