@@ -151,8 +151,15 @@ static const char *difference(const struct disk *expected, const struct disk *fo
     const paxos_slot first = expected->applied_slot < expected->log_base
                                  ? expected->log_base
                                  : expected->applied_slot + 1;
+    /* A stateless replica replays nothing, so a damaged chosen slot only ends the reading. */
+    const bool may_lack_chosen =
+        expected->hard.stateless && (expected->store->struck || expected->store->latent);
     for (paxos_slot slot = first; slot <= last; slot++) {
-        if (!same_entry(disk_log_at(expected, slot), disk_log_at(found, slot))) {
+        const struct paxos_entry *entry = disk_log_at(found, slot);
+        if (entry == NULL && may_lack_chosen && slot <= mark_of(expected)) {
+            continue;
+        }
+        if (!same_entry(disk_log_at(expected, slot), entry)) {
             return "the log";
         }
     }
