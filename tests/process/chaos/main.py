@@ -130,7 +130,9 @@ def main() -> int:
     faults: collections.Counter[str] = collections.Counter()
     results: list[int | None] = []
     while left > 0 and time.monotonic() < end:
-        steps = min(left, workload.STEPS_PER_RUN, max(1, int((end - time.monotonic()) / STEP_S)))
+        # The checks need a run of the default length, even if the time is almost up.
+        fitting = max(workload.STEPS, int((end - time.monotonic()) / STEP_S))
+        steps = min(left, workload.STEPS_PER_RUN, fitting)
         results.append(run_once(options, options.seed + len(results), steps, faults))
         left -= steps
     print(" ".join(f"{name}:{count}" for name, count in sorted(faults.items())))
