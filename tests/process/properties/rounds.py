@@ -158,10 +158,19 @@ class Run:
             try:
                 return client.read(method, name=path)
             except RpcError as error:
-                assert error.name in ("no_node", "moved"), error
+                if error.name not in ("no_node", "moved"):
+                    raise
         return None
 
     def _difference(self) -> str | None:
+        try:
+            return self._difference_in_answers()
+        except RpcError as error:
+            # After a fault, the cells may still be finishing a cross-cell transaction.
+            assert error.name == "paused", error
+            return str(error)
+
+    def _difference_in_answers(self) -> str | None:
         self._tell("look")
         listed = sorted(
             (name, claim["label"], claim["token"] if claim["held"] else 0) for name in NAMES
