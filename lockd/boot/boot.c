@@ -13,6 +13,7 @@
 #include "lockd/os/headroom.h"
 #include "lockd/os/large_pages.h"
 #include "lockd/os/memory.h"
+#include "lockd/os/tls_only.h"
 #include "lockd/os/trace.h"
 
 #include <assert.h>
@@ -98,6 +99,12 @@ struct paxos_members boot_configured_members(const struct config *config, uint64
     return members;
 }
 
+static bool demand_tls(const char *dir, const void *context)
+{
+    (void)context;
+    return tls_only_write(dir);
+}
+
 bool boot_init(const struct config *config, bool join, struct store_identity *ret_identity,
                char ret_error[BOOT_ERROR_MAX])
 {
@@ -108,9 +115,12 @@ bool boot_init(const struct config *config, bool join, struct store_identity *re
     }
     const struct paxos_hard hard = {
         .members = boot_configured_members(config, identity.identity, join)};
+    /* The store is new, and so is everything that can connect to it. */
+    const struct store_companion tls_only = {.name = TLS_ONLY_FILE, .write = demand_tls};
     char detail[BOOT_DETAIL_MAX] = "";
     const enum store_rc rc =
-        store_init(config->data_dir, &identity, &hard, detail, sizeof detail);
+        store_init(config->data_dir, &identity, &hard, config->peer_tls.on ? &tls_only : NULL,
+                   detail, sizeof detail);
     if (rc != STORE_OK) {
         return boot_fail_store(ret_error, config, rc, detail);
     }
@@ -486,7 +496,8 @@ static bool open_service(const struct config *config, struct booted *booted,
         return false;
     }
     struct service_config service = service_config_of(config, boot, booted->seed);
-    if (!boot_first_admin(config, &boot->hard, service.first_admin, ret_error)) {
+    if (!boot_read_ancestors(config, boot->hard.cell, &booted->ancestors, ret_error) ||
+        !boot_first_admin(config, &boot->hard, service.first_admin, ret_error)) {
         *ret_failure = BOOT_TROUBLE;
         return false;
     }
@@ -552,11 +563,6 @@ bool boot_open(const struct config *config, struct booted *ret_booted,
     }
     if (*detail != '\0') {
         log_repaired(detail);
-    }
-    if (!boot_read_ancestors(config, &booted.ancestors, ret_error)) {
-        *ret_failure = BOOT_TROUBLE;
-        boot_close(&booted);
-        return false;
     }
     if (!open_with_repair(config, &booted, ret_failure, ret_error)) {
         boot_close(&booted);

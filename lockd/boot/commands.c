@@ -9,7 +9,6 @@
 #include "lockd/boot/boot.h"
 #include "lockd/boot/owner.h"
 #include "lockd/boot/rival.h"
-#include "lockd/os/ancestors.h"
 
 #include <stdio.h>
 #include <time.h>
@@ -19,14 +18,6 @@ static void demand_tls(const struct config *config)
 {
     if (config->peer_tls.on && !tls_only_write(config->data_dir)) {
         perror("lockd: replicas may connect without TLS until all use it"); /* Only a notice. */
-    }
-}
-
-static void record_ancestor(const struct config *config, const struct boot_new_cell *new_cell)
-{
-    if (!ancestors_add(config->data_dir, new_cell->cell, new_cell->parent)) {
-        perror("lockd: warning: destroy the old cell's stores, because this cell can't stop a "
-               "majority of them that returns; the file \"ancestors\" wasn't written");
     }
 }
 
@@ -43,7 +34,6 @@ bool command_init(const struct config *config, const char *file, bool join)
     if (!owner_hand_over(config, error) || !boot_init(config, join, &identity, error)) {
         return fail(error);
     }
-    demand_tls(config);
     printf("initialised replica %u of cell \"%s\" in %s, identity %016llx; ", config->replica,
            config->cell, config->data_dir, (unsigned long long)identity.identity);
     if (join) {
@@ -227,7 +217,6 @@ bool command_recover(const struct config *config, const char *file, bool force,
         return fail(error);
     }
     demand_tls(config);
-    record_ancestor(config, &new_cell);
     if (new_cell.is_empty) {
         printf("Empty: no file is left, and no access list either.\n");
     }
@@ -271,7 +260,6 @@ bool command_restore(const struct config *config, const char *file, const char *
         return fail(error);
     }
     demand_tls(config);
-    record_ancestor(config, &new_cell);
     print_new_cell(config, file, &new_cell);
     if (rival.address != NULL) {
         fprintf(stderr,

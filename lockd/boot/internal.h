@@ -34,8 +34,8 @@ struct lease_state *boot_salvage(struct store *store, const struct store_boot *b
 extern const struct lease_allocator boot_allocator;
 
 /* Fails if the file is damaged or unreadable, because an old majority could then return
- * unnoticed. */
-bool boot_read_ancestors(const struct config *config, struct ancestors *ret_file,
+ * unnoticed.  `cell` is as for ancestors_read(). */
+bool boot_read_ancestors(const struct config *config, uint64_t cell, struct ancestors *ret_file,
                          char ret_error[BOOT_ERROR_MAX]);
 
 /* The first administrator with which this replica founds its cell, or has founded it; "" if

@@ -122,10 +122,10 @@ bool boot_has_file(const struct config *config, const char *name)
     return access(path, F_OK) == 0;
 }
 
-bool boot_read_ancestors(const struct config *config, struct ancestors *ret_file,
+bool boot_read_ancestors(const struct config *config, uint64_t cell, struct ancestors *ret_file,
                          char ret_error[BOOT_ERROR_MAX])
 {
-    if (ancestors_read(config->data_dir, ret_file)) {
+    if (ancestors_read(config->data_dir, cell, ret_file)) {
         return true;
     }
     snprintf(ret_error, BOOT_ERROR_MAX,
@@ -284,13 +284,21 @@ static void keep_only_member(struct paxos_members *members, paxos_id replica, ui
     members->count = 1;
 }
 
+static bool prepare_ancestors(const char *dir, const void *context)
+{
+    const struct boot_new_cell *cell = context;
+    return ancestors_prepare(dir, cell->cell, cell->parent);
+}
+
 static bool make_store(const struct recovery *recovery, struct paxos_members *members,
                        uint64_t round, struct store *old, struct boot_new_cell *ret_cell,
                        char ret_error[BOOT_ERROR_MAX])
 {
     struct store_identity identity = {.replica = recovery->config->replica};
     memcpy(identity.cell, recovery->config->cell, STORE_CELL_MAX);
-    if (!boot_random_number(&identity.identity, ret_error) ||
+    struct ancestors ancestors;
+    if (!boot_read_ancestors(recovery->config, /* cell= */ 0, &ancestors, ret_error) ||
+        !boot_random_number(&identity.identity, ret_error) ||
         !boot_random_number(&ret_cell->cell, ret_error)) {
         return false;
     }
@@ -299,6 +307,8 @@ static bool make_store(const struct recovery *recovery, struct paxos_members *me
     const struct paxos_hard hard = {
         .round_max = round, .cell = ret_cell->cell, .members = *members};
     const struct lease_position position = lease_position(recovery->state);
+    const struct store_companion companion = {
+        .name = ANCESTORS_PREPARED, .write = prepare_ancestors, .context = ret_cell};
     const struct store_state state = {
         .rows = visit_rows,
         .source = recovery->state,
@@ -306,11 +316,17 @@ static bool make_store(const struct recovery *recovery, struct paxos_members *me
                .applied_position = position.position,
                .digest = lease_digest(recovery->state),
                .members = members},
+        .companion = &companion,
     };
     char detail[BOOT_DETAIL_MAX] = "";
     const enum store_rc rc = store_init_state(recovery->config->data_dir, &identity, &hard,
                                               &state, old, detail, sizeof detail);
-    return rc == STORE_OK || boot_fail_store(ret_error, recovery->config, rc, detail);
+    if (rc != STORE_OK) {
+        return boot_fail_store(ret_error, recovery->config, rc, detail);
+    }
+    /* Puts the prepared file in place.  If that fails, the start does it. */
+    (void)ancestors_read(recovery->config->data_dir, ret_cell->cell, &ancestors);
+    return true;
 }
 
 static bool check_clock(const struct recovery *recovery, uint64_t wall_ms,
@@ -537,9 +553,7 @@ bool boot_recover(const struct config *config, uint64_t wall_ms, struct boot_opt
                                 .state = lease_new(&boot_allocator, &limits),
                                 .options = options,
                                 .losses = losses};
-    struct ancestors ancestors;
-    const bool good = boot_read_ancestors(config, &ancestors, ret_error) &&
-                      recover(&recovery, store, written_ms, wall_ms, ret_cell, ret_error);
+    const bool good = recover(&recovery, store, written_ms, wall_ms, ret_cell, ret_error);
     lease_free(recovery.state);
     store_close(store);
     return good;
@@ -594,8 +608,6 @@ bool boot_restore(const struct config *config, const char *file, uint64_t wall_m
                 check_clock(&recovery, wall_ms, ret_error);
     /* Not earlier, because the backup may be readable only by the superuser. */
     good = good && owner_hand_over(config, ret_error);
-    struct ancestors ancestors;
-    good = good && boot_read_ancestors(config, &ancestors, ret_error);
     if (good) {
         struct paxos_members members =
             boot_configured_members(config, /* identity= */ 0, /* join= */ false);

@@ -9,7 +9,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -27,14 +26,13 @@ static void format_line(const struct ancestors *file, char ret_line[LINE_BYTES])
              hash64(file->ids, strlen(file->ids)));
 }
 
-bool ancestors_read(const char *data_dir, struct ancestors *ret_file)
+static bool read_file(int dir, const char *name, struct ancestors *ret_file)
 {
-    char path[PATH_MAX], line[LINE_BYTES], expected[LINE_BYTES];
+    char line[LINE_BYTES], expected[LINE_BYTES];
     *ret_file = (struct ancestors){0};
-    snprintf(path, sizeof path, "%s/ancestors", data_dir);
-    const int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    const int fd = openat(dir, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0) {
-        return errno == ENOENT || errno == ENOTDIR;
+        return errno == ENOENT;
     }
     const ssize_t got = read(fd, line, sizeof line);
     const int error = got < 0 ? errno : EBADMSG;
@@ -51,8 +49,7 @@ bool ancestors_read(const char *data_dir, struct ancestors *ret_file)
     return false;
 }
 
-/* Replaces the file atomically, so that a crash keeps the earlier ancestors. */
-static bool write_file(const char *data_dir, const struct ancestors *file)
+static bool write_prepared(const char *data_dir, const struct ancestors *file)
 {
     char line[LINE_BYTES];
     format_line(file, line);
@@ -60,10 +57,10 @@ static bool write_file(const char *data_dir, const struct ancestors *file)
     if (dir < 0) {
         return false;
     }
-    (void)unlinkat(dir, "ancestors.new", 0); /* Left by a crash. */
-    const int fd = openat(dir, "ancestors.new", O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    const bool is_saved = fd >= 0 && dprintf(fd, "%s", line) > 0 && fsync(fd) == 0 &&
-                          renameat(dir, "ancestors.new", dir, "ancestors") == 0 && fsync(dir) == 0;
+    (void)unlinkat(dir, ANCESTORS_PREPARED, 0); /* Its store was never made. */
+    const int fd = openat(dir, ANCESTORS_PREPARED, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    const bool is_saved =
+        fd >= 0 && dprintf(fd, "%s", line) > 0 && fsync(fd) == 0 && fsync(dir) == 0;
     if (fd >= 0) {
         close(fd);
     }
@@ -78,6 +75,22 @@ static bool begins_with(const struct ancestors *file, uint64_t cell)
     return strncmp(file->ids, id, strlen(id)) == 0;
 }
 
+bool ancestors_read(const char *data_dir, uint64_t cell, struct ancestors *ret_file)
+{
+    *ret_file = (struct ancestors){0};
+    const int dir = open(data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir < 0) {
+        return errno == ENOENT || errno == ENOTDIR;
+    }
+    const bool is_prepared =
+        read_file(dir, ANCESTORS_PREPARED, ret_file) && begins_with(ret_file, cell);
+    const bool is_read =
+        is_prepared ? renameat(dir, ANCESTORS_PREPARED, dir, "ancestors") == 0 && fsync(dir) == 0
+                    : read_file(dir, "ancestors", ret_file);
+    close(dir);
+    return is_read;
+}
+
 /* Forgets the oldest id if there is no room. */
 static void prepend(struct ancestors *file, uint64_t cell)
 {
@@ -89,17 +102,17 @@ static void prepend(struct ancestors *file, uint64_t cell)
     }
 }
 
-bool ancestors_add(const char *data_dir, uint64_t cell, uint64_t parent)
+bool ancestors_prepare(const char *data_dir, uint64_t cell, uint64_t parent)
 {
     struct ancestors file;
-    if (!ancestors_read(data_dir, &file)) {
+    if (!ancestors_read(data_dir, parent, &file)) {
         return false;
     }
     if (parent != 0 && !begins_with(&file, parent)) {
         prepend(&file, parent);
     }
     prepend(&file, cell);
-    return write_file(data_dir, &file);
+    return write_prepared(data_dir, &file);
 }
 
 const char *ancestors_of(const struct ancestors *file, uint64_t cell)

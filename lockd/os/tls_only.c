@@ -10,13 +10,12 @@
 #include <string.h>
 #include <unistd.h>
 
-static const char name[] = "peers-use-tls";
 static const char text[] =
     "All replicas of this cell use TLS, so this one accepts no other without it.\n";
 
 static void path_of(const char *data_dir, char ret_path[PATH_MAX])
 {
-    snprintf(ret_path, PATH_MAX, "%s/%s", data_dir, name);
+    snprintf(ret_path, PATH_MAX, "%s/" TLS_ONLY_FILE, data_dir);
 }
 
 bool tls_only_read(const char *data_dir)

@@ -11,6 +11,8 @@
 
 #include <stdbool.h>
 
+#define TLS_ONLY_FILE "peers-use-tls"
+
 bool tls_only_read(const char *data_dir);
 
 /* False: see errno. */

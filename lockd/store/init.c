@@ -232,6 +232,12 @@ enum store_rc store_make_file(struct store *store, const struct store_content *c
         return store_fail(store, STORE_IO, "%s: %s", store->path, strerror(errno));
     }
     enum store_rc rc = write_file(store, content);
+    const struct store_companion *companion = content->companion;
+    if (rc == STORE_OK && companion != NULL &&
+        !companion->write(content->dir, companion->context)) {
+        rc = store_fail(store, STORE_IO, "%s/%s: %s", content->dir, companion->name,
+                        strerror(errno));
+    }
     if (rc == STORE_OK && (fsync(fd) != 0 || !install_file(store, replace))) {
         rc = store_fail(store, STORE_IO, "%s: %s", store->path, strerror(errno));
     }
@@ -300,8 +306,10 @@ enum store_rc store_make(const char *dir, const struct store_content *content, c
 }
 
 enum store_rc store_init(const char *dir, const struct store_identity *identity,
-                         const struct paxos_hard *hard, char *ret_detail, size_t detail_size)
+                         const struct paxos_hard *hard, const struct store_companion *companion,
+                         char *ret_detail, size_t detail_size)
 {
-    const struct store_content content = {.identity = identity, .hard = hard};
+    const struct store_content content = {
+        .identity = identity, .hard = hard, .companion = companion, .dir = dir};
     return store_make(dir, &content, ret_detail, detail_size);
 }

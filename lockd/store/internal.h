@@ -314,6 +314,8 @@ struct store_content {
     /* Writes further contents; NULL: there are none. */
     enum store_rc (*fill)(void *context, struct store *store);
     void *context;
+    const struct store_companion *companion; /* NULL: there is none. */
+    const char *dir;                         /* For the companion. */
 };
 
 /* Makes `dir` and in it a complete store, or none. */

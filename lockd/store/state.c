@@ -67,8 +67,12 @@ enum store_rc store_init_state(const char *dir, const struct store_identity *ide
                                const struct paxos_hard *hard, const struct store_state *state,
                                struct store *old, char *ret_detail, size_t detail_size)
 {
-    const struct store_content content = {
-        .identity = identity, .hard = hard, .fill = put_state, .context = (void *)state};
+    const struct store_content content = {.identity = identity,
+                                          .hard = hard,
+                                          .fill = put_state,
+                                          .context = (void *)state,
+                                          .companion = state->companion,
+                                          .dir = dir};
     if (old == NULL) {
         return store_make(dir, &content, ret_detail, detail_size);
     }

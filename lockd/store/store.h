@@ -109,11 +109,21 @@ struct store_identity {
     uint64_t identity;
 };
 
+/* A file that a new store must never be without, even after a crash.  `write` makes it durable.  It
+ * is called while the folder is locked, before the store appears, and not for STORE_EXISTS.  If it
+ * fails, it sets errno, and no store is made. */
+struct store_companion {
+    const char *name;
+    bool (*write)(const char *dir, const void *context);
+    const void *context;
+};
+
 /* Makes `dir` (mode 0700; its parents must exist) and in it the store of a new replica, with
- * `hard` as its hard state.  Everything is synced, including the directory.  STORE_EXISTS: an
- * existing store was left untouched. */
+ * `hard` as its hard state.  Everything is synced, including the directory.  `companion` may be
+ * NULL.  STORE_EXISTS: an existing store was left untouched. */
 enum store_rc store_init(const char *dir, const struct store_identity *identity,
-                         const struct paxos_hard *hard, char *ret_detail, size_t detail_size);
+                         const struct paxos_hard *hard, const struct store_companion *companion,
+                         char *ret_detail, size_t detail_size);
 
 /* Makes the store of a replica that starts with a state.  Like store_init(), it makes a
  * complete store or none.  `rows` visits all rows of the state, as lease_rows_all() does, and
@@ -124,7 +134,8 @@ struct store_state {
     void (*rows)(void *source, void (*visit)(void *context, const struct lease_row *row),
                  void *context);
     void *source;
-    struct store_set at; /* Without rows. */
+    struct store_set at;                     /* Without rows. */
+    const struct store_companion *companion; /* May be NULL. */
 };
 enum store_rc store_init_state(const char *dir, const struct store_identity *identity,
                                const struct paxos_hard *hard, const struct store_state *state,

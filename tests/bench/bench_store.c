@@ -129,7 +129,8 @@ static struct store *store_at(const char *dir)
         .members = {.number = 1, .count = 1, .member = {{.id = 1, .identity = 1}}}};
     char detail[512] = "";
     struct store *store = NULL;
-    if (store_init(dir, &identity, &hard, detail, sizeof detail) != STORE_OK ||
+    if (store_init(dir, &identity, &hard, /* companion= */ NULL, detail, sizeof detail) !=
+            STORE_OK ||
         store_open(dir, STORE_SERVE, &store, detail, sizeof detail) != STORE_OK) {
         fprintf(stderr, "bench_store: %s\n", detail);
         exit(1);

@@ -88,7 +88,8 @@ static struct store *store_at(const char *dir)
     const struct store_identity identity = {.cell = "bench", .replica = SELF, .identity = 11};
     char detail[512] = "";
     struct store *store = NULL;
-    if (store_init(dir, &identity, &founded.hard, detail, sizeof detail) != STORE_OK ||
+    if (store_init(dir, &identity, &founded.hard, /* companion= */ NULL, detail, sizeof detail) !=
+            STORE_OK ||
         store_open(dir, STORE_SERVE, &store, detail, sizeof detail) != STORE_OK) {
         fprintf(stderr, "%s\n", detail);
         exit(1);

@@ -53,7 +53,8 @@ static void make_images(void)
     struct store *store = NULL;
     char detail[DETAIL_MAX];
     const bool opened =
-        store_init(in_folder(""), &identity, &hard, detail, sizeof detail) == STORE_OK &&
+        store_init(in_folder(""), &identity, &hard, /* companion= */ NULL, detail, sizeof detail) ==
+            STORE_OK &&
         store_open(folder, STORE_SERVE, &store, detail, sizeof detail) == STORE_OK;
     assert(opened);
     for (uint8_t step = 1; step <= ROWS; step++) {

@@ -61,7 +61,7 @@ process_tests = slow_process_tests + [
   'znode_recovery', 'znode_console', 'zookeeper_words', 'implicit', 'guides', 'rollout', 'signals',
   'odd_libraries', 'elect', 'txn', 'failover_features', 'watch', 'client_page', 'cert', 'config',
   'descriptors', 'endpoints', 'fencing_sql', 'foreign_clients', 'host_names', 'http', 'lockdump',
-  'leftovers', 'log', 'loops', 'overview', 'page', 'superuser',
+  'leftovers', 'log', 'loops', 'overview', 'page', 'superuser', 'interrupted',
 ]
 process_needs = [
   lockctl_completion, lockctl_page,

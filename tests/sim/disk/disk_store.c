@@ -180,7 +180,8 @@ struct disk_store *disk_store_new(struct world *w, const struct disk *d,
     const struct store_identity identity = {
         .cell = "sim", .replica = (paxos_id)(d->index + 1), .identity = d->identity};
     char detail[DETAIL_BYTES] = "";
-    if (store_init(s->folder, &identity, hard, detail, sizeof detail) != STORE_OK) {
+    if (store_init(s->folder, &identity, hard, /* companion= */ NULL, detail, sizeof detail) !=
+        STORE_OK) {
         world_fail(w, "store", "can't create a store: %s", detail);
     }
     drive_forget(s->drive);

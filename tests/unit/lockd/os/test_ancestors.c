@@ -24,16 +24,16 @@ static char path[sizeof folder + sizeof "/ancestors"];
 static bool descends(uint64_t cell, uint64_t ancestor)
 {
     struct ancestors file;
-    assert_true(ancestors_read(folder, &file));
+    assert_true(ancestors_read(folder, cell, &file));
     return ancestors_include(ancestors_of(&file, cell), ancestor);
 }
 
 static void assert_damaged(void)
 {
     struct ancestors file;
-    assert_false(ancestors_read(folder, &file));
+    assert_false(ancestors_read(folder, 2, &file));
     assert_int_equal(errno, EBADMSG);
-    assert_false(ancestors_add(folder, 2, 1));
+    assert_false(ancestors_prepare(folder, 2, 1));
 }
 
 static void write_file(const char *text, size_t size)
@@ -48,12 +48,24 @@ static void repeated_recoveries_keep_the_newest_ancestors(void **state)
 {
     (void)state;
     for (uint64_t cell = 2; cell < 20; cell++) {
-        assert_true(ancestors_add(folder, cell, cell - 1));
+        assert_true(ancestors_prepare(folder, cell, cell - 1));
         for (uint64_t other = 1; other < 20; other++) {
             assert_int_equal(descends(cell, other), other < cell && other + ANCESTORS_MAX >= cell);
         }
     }
     assert_false(descends(20, 18)); /* The file is left from a different cell. */
+    assert_int_equal(unlink(path), 0);
+}
+
+static void a_prepared_version_applies_only_to_its_cell(void **state)
+{
+    (void)state;
+    assert_true(ancestors_prepare(folder, 2, 1));
+    assert_true(ancestors_prepare(folder, 3, 2)); /* The store of 2 was made, but never started. */
+    assert_true(descends(2, 1));                  /* That of 3 wasn't made. */
+    assert_true(ancestors_prepare(folder, 4, 2));
+    assert_true(descends(4, 2) && descends(4, 1));
+    assert_false(descends(4, 3));
     assert_int_equal(unlink(path), 0);
 }
 
@@ -93,6 +105,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(repeated_recoveries_keep_the_newest_ancestors),
+        cmocka_unit_test(a_prepared_version_applies_only_to_its_cell),
         cmocka_unit_test(a_missing_file_is_no_damage_but_a_pipe_is),
         cmocka_unit_test(each_truncation_and_each_flipped_bit_is_noticed),
     };

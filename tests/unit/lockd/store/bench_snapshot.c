@@ -47,7 +47,8 @@ static void open_end(struct end *end, const char *dir, const char *name)
     const struct paxos_hard hard = {
         .members = {.number = 1, .count = 1, .member = {{.id = 1, .identity = 1}}}};
     *end = (struct end){.name = name, .slot = 1000000};
-    if (store_init(path, &identity, &hard, detail, sizeof(detail)) != STORE_OK ||
+    if (store_init(path, &identity, &hard, /* companion= */ NULL, detail, sizeof(detail)) !=
+            STORE_OK ||
         store_open(path, STORE_SERVE, &end->store, detail, sizeof(detail)) != STORE_OK) {
         fprintf(stderr, "%s\n", detail);
         exit(1);

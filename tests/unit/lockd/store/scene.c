@@ -180,7 +180,7 @@ enum store_rc scene_init(const char *dir, char *ret_detail, size_t detail_size)
 {
     const struct store_identity identity = {.cell = "test", .replica = 1, .identity = 0x1000};
     const struct paxos_hard hard = make_hard(0);
-    return store_init(dir, &identity, &hard, ret_detail, detail_size);
+    return store_init(dir, &identity, &hard, /* companion= */ NULL, ret_detail, detail_size);
 }
 
 struct store *scene_open(const char *dir)

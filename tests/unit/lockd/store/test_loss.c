@@ -48,7 +48,8 @@ static void make_stores(void)
     }
     const struct store_identity other = {.cell = "test", .replica = 1, .identity = 7};
     assert_int_equal(
-        store_init(foreign, &other, &(struct paxos_hard){.cell = 0}, detail, sizeof(detail)),
+        store_init(foreign, &other, &(struct paxos_hard){.cell = 0}, /* companion= */ NULL, detail,
+                   sizeof(detail)),
         STORE_OK);
     scene_live(foreign, 0);
     assert_int_equal(scene_init(dir, detail, sizeof(detail)), STORE_OK);
