@@ -13,7 +13,6 @@
 #include "lockd/os/headroom.h"
 #include "lockd/os/large_pages.h"
 #include "lockd/os/memory.h"
-#include "lockd/os/tls_only.h"
 #include "lockd/os/trace.h"
 
 #include <assert.h>
@@ -34,13 +33,13 @@ static bool is_disk_full(const char *folder)
            (uint64_t)disk.f_bavail * disk.f_frsize < 1u << 20;
 }
 
-/* A new store on a full disk is left with an incomplete one. */
+/* Without a store it doesn't count, because the next attempt would create it again. */
 static bool has_ballast(const struct config *config)
 {
     char path[CONFIG_PATH_MAX + 32];
     struct stat file;
     snprintf(path, sizeof path, "%s/ballast", config->data_dir);
-    return stat(path, &file) == 0 && file.st_size >= 16 << 20;
+    return boot_has_file(config, "store.db") && stat(path, &file) == 0 && file.st_size >= 16 << 20;
 }
 
 bool boot_fail_store(char ret_error[BOOT_ERROR_MAX], const struct config *config,
@@ -99,12 +98,6 @@ struct paxos_members boot_configured_members(const struct config *config, uint64
     return members;
 }
 
-static bool demand_tls(const char *dir, const void *context)
-{
-    (void)context;
-    return tls_only_write(dir);
-}
-
 bool boot_init(const struct config *config, bool join, struct store_identity *ret_identity,
                char ret_error[BOOT_ERROR_MAX])
 {
@@ -115,12 +108,11 @@ bool boot_init(const struct config *config, bool join, struct store_identity *re
     }
     const struct paxos_hard hard = {
         .members = boot_configured_members(config, identity.identity, join)};
-    /* The store is new, and so is everything that can connect to it. */
-    const struct store_companion tls_only = {.name = TLS_ONLY_FILE, .write = demand_tls};
+    const struct boot_guards guards = {.config = config};
+    const struct store_companion companion = boot_companion(&guards);
     char detail[BOOT_DETAIL_MAX] = "";
     const enum store_rc rc =
-        store_init(config->data_dir, &identity, &hard, config->peer_tls.on ? &tls_only : NULL,
-                   detail, sizeof detail);
+        store_init(config->data_dir, &identity, &hard, &companion, detail, sizeof detail);
     if (rc != STORE_OK) {
         return boot_fail_store(ret_error, config, rc, detail);
     }

@@ -66,7 +66,6 @@ struct boot_credentials {
 /* A new cell, and what it has taken over from a lost one. */
 struct boot_new_cell {
     uint64_t cell;       /* Id of the new cell. */
-    uint64_t parent;     /* Id of the old cell; 0: unknown. */
     uint64_t slot;       /* The last slot taken over from the old cell's log. */
     uint64_t slot_known; /* Slots up to here were certainly chosen. */
     /* Unix time of the newest log entry; without one, of the last write to the store.  For a

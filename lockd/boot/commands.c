@@ -5,21 +5,12 @@
 #include "lockd/boot/commands.h"
 
 #include "lockd/os/clock.h"
-#include "lockd/os/tls_only.h"
-#include "lockd/boot/boot.h"
+#include "lockd/boot/internal.h"
 #include "lockd/boot/owner.h"
 #include "lockd/boot/rival.h"
 
 #include <stdio.h>
 #include <time.h>
-
-/* The store is new, and so is everything that can connect to it. */
-static void demand_tls(const struct config *config)
-{
-    if (config->peer_tls.on && !tls_only_write(config->data_dir)) {
-        perror("lockd: replicas may connect without TLS until all use it"); /* Only a notice. */
-    }
-}
 
 static bool fail(const char *error)
 {
@@ -54,12 +45,13 @@ bool command_adopt(const struct config *config, const char *file)
     if (!owner_hand_over(config, error) || !boot_check_not_rescued(config, error)) {
         return fail(error);
     }
+    const struct boot_guards guards = {.config = config};
+    const struct store_companion companion = boot_companion(&guards);
     char detail[BOOT_DETAIL_MAX] = "";
-    const enum store_rc rc = store_adopt(config->data_dir, detail, sizeof detail);
+    const enum store_rc rc = store_adopt(config->data_dir, &companion, detail, sizeof detail);
     if (rc != STORE_OK) {
         return fail(*detail == '\0' ? store_rc_text(rc) : detail);
     }
-    demand_tls(config);
     printf(
         "the store in %s belongs to replica %u from now on; start it: lockd --config %s\n"
         "If the replica has run anywhere since this copy was made, don't start it: replace it with "
@@ -216,7 +208,6 @@ bool command_recover(const struct config *config, const char *file, bool force,
         !boot_recover(config, clock_wall_ms(), options, stdout, &new_cell, error)) {
         return fail(error);
     }
-    demand_tls(config);
     if (new_cell.is_empty) {
         printf("Empty: no file is left, and no access list either.\n");
     }
@@ -259,7 +250,6 @@ bool command_restore(const struct config *config, const char *file, const char *
     if (!boot_restore(config, backup, clock_wall_ms(), options, &new_cell, error)) {
         return fail(error);
     }
-    demand_tls(config);
     print_new_cell(config, file, &new_cell);
     if (rival.address != NULL) {
         fprintf(stderr,

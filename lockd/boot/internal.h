@@ -33,6 +33,14 @@ struct lease_state *boot_salvage(struct store *store, const struct store_boot *b
 /* Uses malloc(), and ends the process when memory runs out. */
 extern const struct lease_allocator boot_allocator;
 
+struct boot_guards {
+    const struct config *config;
+    struct descent descent; /* All 0, unless the store is the first of a recovered cell. */
+};
+
+/* Returns what writes the guards of a new or adopted store.  It borrows `guards`. */
+struct store_companion boot_companion(const struct boot_guards *guards);
+
 /* Fails if the file is damaged or unreadable, because an old majority could then return
  * unnoticed.  `cell` is as for ancestors_read(). */
 bool boot_read_ancestors(const struct config *config, uint64_t cell, struct ancestors *ret_file,

@@ -54,6 +54,7 @@ struct recovery {
      * a backup, the time when it was made. */
     uint64_t wall_ms;
     uint32_t level; /* A backup's format level; 0: unknown. */
+    struct descent descent; /* Without the new cell. */
     bool failed;
     struct boot_options options;
     FILE *losses;
@@ -284,12 +285,6 @@ static void keep_only_member(struct paxos_members *members, paxos_id replica, ui
     members->count = 1;
 }
 
-static bool prepare_ancestors(const char *dir, const void *context)
-{
-    const struct boot_new_cell *cell = context;
-    return ancestors_prepare(dir, cell->cell, cell->parent);
-}
-
 static bool make_store(const struct recovery *recovery, struct paxos_members *members,
                        uint64_t round, struct store *old, struct boot_new_cell *ret_cell,
                        char ret_error[BOOT_ERROR_MAX])
@@ -297,7 +292,7 @@ static bool make_store(const struct recovery *recovery, struct paxos_members *me
     struct store_identity identity = {.replica = recovery->config->replica};
     memcpy(identity.cell, recovery->config->cell, STORE_CELL_MAX);
     struct ancestors ancestors;
-    if (!boot_read_ancestors(recovery->config, /* cell= */ 0, &ancestors, ret_error) ||
+    if (!boot_read_ancestors(recovery->config, recovery->descent.parent, &ancestors, ret_error) ||
         !boot_random_number(&identity.identity, ret_error) ||
         !boot_random_number(&ret_cell->cell, ret_error)) {
         return false;
@@ -307,8 +302,9 @@ static bool make_store(const struct recovery *recovery, struct paxos_members *me
     const struct paxos_hard hard = {
         .round_max = round, .cell = ret_cell->cell, .members = *members};
     const struct lease_position position = lease_position(recovery->state);
-    const struct store_companion companion = {
-        .name = ANCESTORS_PREPARED, .write = prepare_ancestors, .context = ret_cell};
+    struct boot_guards guards = {.config = recovery->config, .descent = recovery->descent};
+    guards.descent.cell = ret_cell->cell;
+    const struct store_companion companion = boot_companion(&guards);
     const struct store_state state = {
         .rows = visit_rows,
         .source = recovery->state,
@@ -525,7 +521,8 @@ static bool recover(struct recovery *recovery, struct store *store, uint64_t wri
         const uint64_t seen =
             hard->promised.round > hard->round_max ? hard->promised.round : hard->round_max;
         const uint64_t round = start_new_cell(recovery, seen, wall_ms, ret_cell);
-        ret_cell->parent = boot->hard.cell;
+        recovery->descent =
+            (struct descent){.parent = hard->cell, .is_parent_unused = boot->incarnation == 0};
         ret_cell->slot_known = boot->chosen_mark > 0 ? boot->chosen_mark : ret_cell->slot;
         close_if_empty(recovery, wall_ms, ret_cell);
         good = make_store(recovery, &boot->hard.members, round, store, ret_cell, ret_error);
@@ -593,8 +590,8 @@ static bool load_backup(struct recovery *recovery, const char *file,
     recovery->wall_ms = backup.made_ms;
     recovery->level = backup.level;
     ret_cell->slot_known = backup.slot;
-    ret_cell->parent = strtoull(backup.cell_id, NULL, 16);
-    return apply_group(recovery, ret_cell->parent, ret_error);
+    recovery->descent.parent = strtoull(backup.cell_id, NULL, 16);
+    return apply_group(recovery, recovery->descent.parent, ret_error);
 }
 
 bool boot_restore(const struct config *config, const char *file, uint64_t wall_ms,

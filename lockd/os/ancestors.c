@@ -13,7 +13,10 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { LINE_BYTES = sizeof(struct ancestors) + ANCESTORS_ID_BYTES + 1 };
+enum {
+    LINE_BYTES = sizeof(struct ancestors) + ANCESTORS_ID_BYTES + 1,
+    NAME_BYTES = sizeof ANCESTORS_FILE + ANCESTORS_ID_BYTES,
+};
 
 static void format_id(uint64_t cell, char ret_id[ANCESTORS_ID_BYTES])
 {
@@ -26,11 +29,15 @@ static void format_line(const struct ancestors *file, char ret_line[LINE_BYTES])
              hash64(file->ids, strlen(file->ids)));
 }
 
-static bool read_file(int dir, const char *name, struct ancestors *ret_file)
+static void name_prepared(uint64_t cell, char ret_name[NAME_BYTES])
+{
+    snprintf(ret_name, NAME_BYTES, ANCESTORS_FILE ".%016" PRIx64, cell);
+}
+
+static bool read_file(int dir, struct ancestors *ret_file)
 {
     char line[LINE_BYTES], expected[LINE_BYTES];
-    *ret_file = (struct ancestors){0};
-    const int fd = openat(dir, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    const int fd = openat(dir, ANCESTORS_FILE, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0) {
         return errno == ENOENT;
     }
@@ -49,16 +56,16 @@ static bool read_file(int dir, const char *name, struct ancestors *ret_file)
     return false;
 }
 
-static bool write_prepared(const char *data_dir, const struct ancestors *file)
+static bool write_prepared(const char *data_dir, uint64_t cell, const struct ancestors *file)
 {
-    char line[LINE_BYTES];
+    char name[NAME_BYTES], line[LINE_BYTES];
+    name_prepared(cell, name);
     format_line(file, line);
     const int dir = open(data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir < 0) {
         return false;
     }
-    (void)unlinkat(dir, ANCESTORS_PREPARED, 0); /* Its store was never made. */
-    const int fd = openat(dir, ANCESTORS_PREPARED, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    const int fd = openat(dir, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     const bool is_saved =
         fd >= 0 && dprintf(fd, "%s", line) > 0 && fsync(fd) == 0 && fsync(dir) == 0;
     if (fd >= 0) {
@@ -82,11 +89,12 @@ bool ancestors_read(const char *data_dir, uint64_t cell, struct ancestors *ret_f
     if (dir < 0) {
         return errno == ENOENT || errno == ENOTDIR;
     }
-    const bool is_prepared =
-        read_file(dir, ANCESTORS_PREPARED, ret_file) && begins_with(ret_file, cell);
-    const bool is_read =
-        is_prepared ? renameat(dir, ANCESTORS_PREPARED, dir, "ancestors") == 0 && fsync(dir) == 0
-                    : read_file(dir, "ancestors", ret_file);
+    char name[NAME_BYTES];
+    name_prepared(cell, name);
+    const bool is_current = faccessat(dir, name, F_OK, /* flags= */ 0) != 0
+                                ? errno == ENOENT
+                                : renameat(dir, name, dir, ANCESTORS_FILE) == 0 && fsync(dir) == 0;
+    const bool is_read = is_current && read_file(dir, ret_file);
     close(dir);
     return is_read;
 }
@@ -102,17 +110,20 @@ static void prepend(struct ancestors *file, uint64_t cell)
     }
 }
 
-bool ancestors_prepare(const char *data_dir, uint64_t cell, uint64_t parent)
+bool ancestors_prepare(const char *data_dir, struct descent descent)
 {
     struct ancestors file;
-    if (!ancestors_read(data_dir, parent, &file)) {
+    if (!ancestors_read(data_dir, descent.parent, &file)) {
         return false;
     }
-    if (parent != 0 && !begins_with(&file, parent)) {
-        prepend(&file, parent);
+    const bool has_parent = begins_with(&file, descent.parent);
+    if (has_parent && descent.is_parent_unused && strlen(file.ids) == sizeof file.ids - 1) {
+        memmove(file.ids, file.ids + ANCESTORS_ID_BYTES, ANCESTORS_BYTES);
+    } else if (!has_parent && descent.parent != 0) {
+        prepend(&file, descent.parent);
     }
-    prepend(&file, cell);
-    return write_prepared(data_dir, &file);
+    prepend(&file, descent.cell);
+    return write_prepared(data_dir, descent.cell, &file);
 }
 
 const char *ancestors_of(const struct ancestors *file, uint64_t cell)

@@ -8,7 +8,7 @@
  * see lockd/core/replica/orphan.h.
  *
  * The file must change together with the store.  So its next version is written before the new
- * store, as ANCESTORS_PREPARED, and takes its place once a store of that cell exists.
+ * store, as `ancestors.ID` with the new cell's id, and takes its place once that store exists.
  */
 #ifndef LOCKD_OS_ANCESTORS_H
 #define LOCKD_OS_ANCESTORS_H
@@ -16,7 +16,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define ANCESTORS_PREPARED "ancestors.new"
+#define ANCESTORS_FILE "ancestors"
 
 enum {
     ANCESTORS_MAX = 8,           /* Older ones are forgotten. */
@@ -29,13 +29,19 @@ struct ancestors {
     char ids[ANCESTORS_ID_BYTES + ANCESTORS_BYTES];
 };
 
-/* Durably prepares the version in which `cell` replaces `parent` (0: unknown), and the cells that
- * the file has listed so far.  False: see errno. */
-bool ancestors_prepare(const char *data_dir, uint64_t cell, uint64_t parent);
+/* A new cell and the one that it replaces. */
+struct descent {
+    uint64_t cell;
+    uint64_t parent;       /* 0: unknown. */
+    bool is_parent_unused; /* Its store was never started, so it is the first to be forgotten. */
+};
 
-/* First puts the prepared version in place if it belongs to `cell`, the cell of the store in
- * data_dir (0: none).  A missing file has no ids.  False: see errno, which is EBADMSG if the file
- * is damaged. */
+/* Durably prepares the version in which the new cell replaces its parent, and the cells that the
+ * file has listed so far.  False: see errno. */
+bool ancestors_prepare(const char *data_dir, struct descent descent);
+
+/* First puts the version in place that was prepared for `cell`, the cell of the store in data_dir.
+ * A missing file has no ids.  False: see errno, which is EBADMSG if the file is damaged. */
 bool ancestors_read(const char *data_dir, uint64_t cell, struct ancestors *ret_file);
 
 /* Returns the cell's ancestors as a line; "" if the file belongs to a different cell. */

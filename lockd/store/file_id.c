@@ -107,7 +107,8 @@ enum store_rc store_file_id_check(struct store *store)
         store->path);
 }
 
-enum store_rc store_adopt(const char *dir, char *ret_detail, size_t detail_size)
+enum store_rc store_adopt(const char *dir, const struct store_companion *companion,
+                          char *ret_detail, size_t detail_size)
 {
     struct store *store = NULL;
     enum store_rc rc = store_open(dir, STORE_ADOPT, &store, ret_detail, detail_size);
@@ -115,6 +116,9 @@ enum store_rc store_adopt(const char *dir, char *ret_detail, size_t detail_size)
         return rc;
     }
     rc = store_check_ended(store);
+    if (rc == STORE_OK) {
+        rc = store_write_companion(store, companion);
+    }
     if (rc == STORE_OK &&
         (!store_run(store, STMT_BEGIN) || !store_file_id_put(store, STORE_FILE) ||
          !store_run(store, STMT_COMMIT))) {

@@ -218,6 +218,14 @@ static bool install_file(const struct store *store, bool replace)
            (!replace || (fsync(store->dir) == 0 && remove_file(store, STORE_WAL)));
 }
 
+enum store_rc store_write_companion(struct store *store, const struct store_companion *companion)
+{
+    char detail[sizeof(store->error)];
+    return companion == NULL || companion->write(companion->context, detail, sizeof(detail))
+               ? STORE_OK
+               : store_fail(store, STORE_IO, "%s", detail);
+}
+
 enum store_rc store_make_file(struct store *store, const struct store_content *content,
                               bool replace)
 {
@@ -232,11 +240,8 @@ enum store_rc store_make_file(struct store *store, const struct store_content *c
         return store_fail(store, STORE_IO, "%s: %s", store->path, strerror(errno));
     }
     enum store_rc rc = write_file(store, content);
-    const struct store_companion *companion = content->companion;
-    if (rc == STORE_OK && companion != NULL &&
-        !companion->write(content->dir, companion->context)) {
-        rc = store_fail(store, STORE_IO, "%s/%s: %s", content->dir, companion->name,
-                        strerror(errno));
+    if (rc == STORE_OK) {
+        rc = store_write_companion(store, content->companion);
     }
     if (rc == STORE_OK && (fsync(fd) != 0 || !install_file(store, replace))) {
         rc = store_fail(store, STORE_IO, "%s: %s", store->path, strerror(errno));
@@ -310,6 +315,6 @@ enum store_rc store_init(const char *dir, const struct store_identity *identity,
                          char *ret_detail, size_t detail_size)
 {
     const struct store_content content = {
-        .identity = identity, .hard = hard, .companion = companion, .dir = dir};
+        .identity = identity, .hard = hard, .companion = companion};
     return store_make(dir, &content, ret_detail, detail_size);
 }

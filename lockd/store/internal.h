@@ -315,8 +315,10 @@ struct store_content {
     enum store_rc (*fill)(void *context, struct store *store);
     void *context;
     const struct store_companion *companion; /* NULL: there is none. */
-    const char *dir;                         /* For the companion. */
 };
+
+/* Does nothing if `companion` is NULL. */
+enum store_rc store_write_companion(struct store *store, const struct store_companion *companion);
 
 /* Makes `dir` and in it a complete store, or none. */
 enum store_rc store_make(const char *dir, const struct store_content *content, char *ret_detail,

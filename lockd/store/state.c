@@ -71,8 +71,7 @@ enum store_rc store_init_state(const char *dir, const struct store_identity *ide
                                           .hard = hard,
                                           .fill = put_state,
                                           .context = (void *)state,
-                                          .companion = state->companion,
-                                          .dir = dir};
+                                          .companion = state->companion};
     if (old == NULL) {
         return store_make(dir, &content, ret_detail, detail_size);
     }

@@ -109,12 +109,11 @@ struct store_identity {
     uint64_t identity;
 };
 
-/* A file that a new store must never be without, even after a crash.  `write` makes it durable.  It
- * is called while the folder is locked, before the store appears, and not for STORE_EXISTS.  If it
- * fails, it sets errno, and no store is made. */
+/* Files that a new or adopted store must never be without, even after a crash.  `write` makes them
+ * durable.  It is called while the folder is locked, just before the store becomes usable.  If it
+ * fails, so does the operation. */
 struct store_companion {
-    const char *name;
-    bool (*write)(const char *dir, const void *context);
+    bool (*write)(const void *context, char *ret_detail, size_t detail_size);
     const void *context;
 };
 
@@ -167,8 +166,10 @@ enum store_rc store_backup_read(const char *file, struct store_backup *ret_backu
 /* Accepts a store that was copied.  A store records which file it is, by inode and creation
  * time.  In another file it is a copy, and its replica may have made promises since that it
  * lacks.  So STORE_SERVE refuses it with STORE_MOVED until an operator has it adopted.
- * STORE_ENDED: it was not accepted, because its replica takes part no more. */
-enum store_rc store_adopt(const char *dir, char *ret_detail, size_t detail_size);
+ * STORE_ENDED: it was not accepted, because its replica takes part no more.  `companion` may be
+ * NULL. */
+enum store_rc store_adopt(const char *dir, const struct store_companion *companion,
+                          char *ret_detail, size_t detail_size);
 
 enum store_mode {
     /* For running a replica.  Raises and syncs the incarnation.  Rewrites what a failed sync may

@@ -433,12 +433,14 @@ def _() -> None:
             mkdir small; mount -t tmpfs -o size=20m tmpfs small
             fill() {{ cat /dev/zero >small/other 2>/dev/null || true; }}
             fill; lockd restore backup {config} 2>restore || rm small/other
+            head -c 4080K /dev/zero >small/other  # Leaves room for little but the ballast.
+            lockd restore backup {config} 2>>restore || rm small/other
             lockd restore backup {config}
             fill; lockd recover --force {config} 2>recover || rm small/data/ballast
             lockd recover --force {config}""")
         ok(obey("unshare --mount --map-root-user bash -e script", cell))
         said = (cell.folder / "restore").read_text()
-        assert "free some space" in said and "delete" not in said, said
+        assert said.count("free some space") == 2 and "delete" not in said, said
         assert "small/data/ballast" in (cell.folder / "recover").read_text()
 
 

@@ -54,13 +54,30 @@ def read_ancestors(replica: Replica) -> list[str]:
     return ancestors
 
 
-@case("init leaves no store that admits replicas without TLS")
+def demands_tls(replica: Replica) -> bool:
+    return (replica.folder / "peers-use-tls").exists()
+
+
+@case("no command leaves a usable store that admits replicas without TLS")
 def _() -> None:
-    with Cell(3, **STEADY) as cell:
-        replica = cell.replicas[0]
-        guarded = [(replica.folder / "peers-use-tls").exists()
-                   for _ in kill_at_each_sync(replica, lambda: None, "init")]
-        assert set(guarded) == {True}, guarded
+    with Cell(1, **STEADY) as cell:
+        replica, _ = save_data(cell)
+        store = replica.folder / "store.db"
+        saved = store.read_bytes()
+
+        def copy_store() -> None:
+            replica.folder.mkdir()
+            store.write_bytes(saved)
+
+        for arguments in (("init",), ("restore", cell.folder / "backup")):
+            found = [demands_tls(replica)
+                     for _ in kill_at_each_sync(replica, lambda: None, *arguments)]
+            assert set(found) == {True}, (arguments, found)
+        for arguments in (("adopt",), ("recover", "--force")):
+            found = [demands_tls(replica)
+                     for _ in kill_at_each_sync(replica, copy_store, *arguments)
+                     if store.read_bytes() != saved]
+            assert set(found) == {True}, (arguments, found)
 
 
 @case("restore leaves no store without its ancestor, and a second run doesn't take it away")
@@ -96,17 +113,27 @@ def _() -> None:
             assert read_ancestors(replica)[-2:] == [old, oldest], sync
 
 
+@case("repeated runs of recover keep the last cell that has served")
+def _() -> None:
+    with Cell(1, **STEADY) as cell:
+        replica, old = save_data(cell)
+        for _ in range(10):
+            ok(replica.lockd("recover", "--force"))
+        assert old in read_ancestors(replica)
+
+
 @case("no store is made if its guard can't be written")
 def _() -> None:
     with Cell(1, **STEADY) as cell:
         replica, _ = save_data(cell)
-        for name, *arguments in (("peers-use-tls", "init"),
-                                 ("ancestors.new", "restore", cell.folder / "backup")):
+        guard = replica.folder / "peers-use-tls"
+        for arguments in (("init",), ("restore", cell.folder / "backup")):
             replica.wipe()
-            (replica.folder / name).mkdir(parents=True)
+            replica.folder.mkdir()
             give_away(BUILD, replica.folder)
-            fails(1, replica.lockd(*arguments), f"{replica.folder / name}: ")
-            assert not (replica.folder / "store.db").exists(), name
+            guard.symlink_to(cell.folder / "missing" / "file")
+            fails(1, replica.lockd(*arguments), f"{guard} can't be written")
+            assert not (replica.folder / "store.db").exists(), arguments
 
 
 main()

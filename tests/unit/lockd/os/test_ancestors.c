@@ -21,6 +21,11 @@
 static char folder[] = "/tmp/lockd-test-ancestors-XXXXXX";
 static char path[sizeof folder + sizeof "/ancestors"];
 
+static bool prepare(uint64_t cell, uint64_t parent)
+{
+    return ancestors_prepare(folder, (struct descent){.cell = cell, .parent = parent});
+}
+
 static bool descends(uint64_t cell, uint64_t ancestor)
 {
     struct ancestors file;
@@ -33,7 +38,7 @@ static void assert_damaged(void)
     struct ancestors file;
     assert_false(ancestors_read(folder, 2, &file));
     assert_int_equal(errno, EBADMSG);
-    assert_false(ancestors_prepare(folder, 2, 1));
+    assert_false(prepare(2, 1));
 }
 
 static void write_file(const char *text, size_t size)
@@ -48,7 +53,7 @@ static void repeated_recoveries_keep_the_newest_ancestors(void **state)
 {
     (void)state;
     for (uint64_t cell = 2; cell < 20; cell++) {
-        assert_true(ancestors_prepare(folder, cell, cell - 1));
+        assert_true(prepare(cell, cell - 1));
         for (uint64_t other = 1; other < 20; other++) {
             assert_int_equal(descends(cell, other), other < cell && other + ANCESTORS_MAX >= cell);
         }
@@ -57,15 +62,35 @@ static void repeated_recoveries_keep_the_newest_ancestors(void **state)
     assert_int_equal(unlink(path), 0);
 }
 
+static void cells_that_never_ran_are_forgotten_first(void **state)
+{
+    (void)state;
+    assert_true(prepare(2, 1));
+    for (uint64_t cell = 3; cell < 20; cell++) {
+        const struct descent descent = {.cell = cell, .parent = cell - 1, .is_parent_unused = true};
+        assert_true(ancestors_prepare(folder, descent));
+        assert_true(descends(cell, 1));
+    }
+    assert_int_equal(unlink(path), 0);
+}
+
 static void a_prepared_version_applies_only_to_its_cell(void **state)
 {
     (void)state;
-    assert_true(ancestors_prepare(folder, 2, 1));
-    assert_true(ancestors_prepare(folder, 3, 2)); /* The store of 2 was made, but never started. */
-    assert_true(descends(2, 1));                  /* That of 3 wasn't made. */
-    assert_true(ancestors_prepare(folder, 4, 2));
+    assert_true(prepare(2, 1));
+    assert_true(prepare(3, 2));  /* The store of 2 was made, but never started. */
+    assert_true(descends(2, 1)); /* That of 3 wasn't made. */
+    assert_true(prepare(4, 2));
     assert_true(descends(4, 2) && descends(4, 1));
     assert_false(descends(4, 3));
+
+    char left[sizeof path + ANCESTORS_ID_BYTES];
+    struct ancestors file;
+    snprintf(left, sizeof left, "%s.0000000000000003", path);
+    assert_int_equal(truncate(left, 20), 0);
+    assert_true(descends(4, 1));
+    assert_false(ancestors_read(folder, 3, &file));
+    assert_int_equal(errno, EBADMSG);
     assert_int_equal(unlink(path), 0);
 }
 
@@ -105,6 +130,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(repeated_recoveries_keep_the_newest_ancestors),
+        cmocka_unit_test(cells_that_never_ran_are_forgotten_first),
         cmocka_unit_test(a_prepared_version_applies_only_to_its_cell),
         cmocka_unit_test(a_missing_file_is_no_damage_but_a_pipe_is),
         cmocka_unit_test(each_truncation_and_each_flipped_bit_is_noticed),

@@ -362,7 +362,7 @@ static void a_copy_is_refused_until_it_is_adopted(void **state)
     assert_int_equal(open_rc(STORE_SERVE), STORE_MOVED);
     assert_non_null(strstr(detail, "lockd adopt"));
     assert_int_equal(open_rc(STORE_SERVE), STORE_MOVED);
-    assert_int_equal(store_adopt(dir, detail, sizeof(detail)), STORE_OK);
+    assert_int_equal(store_adopt(dir, /* companion= */ NULL, detail, sizeof(detail)), STORE_OK);
     assert_int_equal(open_rc(STORE_SERVE), STORE_OK);
 }
 
@@ -377,7 +377,7 @@ static void a_snapshot_of_a_subvolume_is_refused(void **state)
     scene_volume = 8;
     assert_int_equal(open_rc(STORE_SERVE), STORE_MOVED);
     assert_int_equal(open_rc(STORE_INSPECT), STORE_OK);
-    assert_int_equal(store_adopt(dir, detail, sizeof(detail)), STORE_OK);
+    assert_int_equal(store_adopt(dir, /* companion= */ NULL, detail, sizeof(detail)), STORE_OK);
     assert_int_equal(open_rc(STORE_SERVE), STORE_OK);
     scene_volume = 0;
     assert_int_equal(open_rc(STORE_SERVE), STORE_OK);
@@ -396,7 +396,7 @@ static void a_wrong_record_of_the_subvolume_refuses_nothing(void **state)
     damage("INSERT INTO meta SELECT 88, value, sum FROM meta WHERE id = 8");
     scene_volume = 8;
     scene_inode++;
-    assert_int_equal(store_adopt(dir, detail, sizeof(detail)), STORE_OK);
+    assert_int_equal(store_adopt(dir, /* companion= */ NULL, detail, sizeof(detail)), STORE_OK);
     damage("REPLACE INTO meta SELECT 8, value, sum FROM meta WHERE id = 88;"
            "DELETE FROM meta WHERE id = 88");
     assert_int_equal(open_rc(STORE_SERVE), STORE_OK);
@@ -419,7 +419,7 @@ static void an_ended_replica_does_not_start_again(void **state)
     assert_non_null(strstr(detail, "lockctl member replace 1 NEW"));
     assert_int_equal(open_rc(STORE_INSPECT), STORE_OK);
     scene_inode++;
-    assert_int_equal(store_adopt(dir, detail, sizeof(detail)), STORE_ENDED);
+    assert_int_equal(store_adopt(dir, /* companion= */ NULL, detail, sizeof(detail)), STORE_ENDED);
     assert_non_null(strstr(detail, "lockctl member replace 1 NEW"));
 }
 

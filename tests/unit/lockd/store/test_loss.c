@@ -89,7 +89,8 @@ static void check_start(const char *command, const char *refusal)
         return;
     }
     assert_non_null(strstr(detail, "lockd recover --force"));
-    assert_int_equal(store_adopt(dir, detail, sizeof(detail)), STORE_INCOMPLETE);
+    assert_int_equal(store_adopt(dir, /* companion= */ NULL, detail, sizeof(detail)),
+                     STORE_INCOMPLETE);
     assert_int_equal(store_open(dir, STORE_RECOVER, &store, detail, sizeof(detail)), STORE_OK);
     uint64_t fingerprint = 0;
     assert_int_equal(scene_fingerprint(store, &fingerprint), STORE_OK);
@@ -162,7 +163,8 @@ static void the_wal_of_an_old_build_is_missed(void **state)
     store_close(store);
     scene_sql(dir, "store.db", "DELETE FROM meta WHERE id = 9");
     shell("test ! -e store.db-wal; rm store.lock");
-    assert_int_equal(store_adopt(dir, detail, sizeof(detail)), STORE_INCOMPLETE);
+    assert_int_equal(store_adopt(dir, /* companion= */ NULL, detail, sizeof(detail)),
+                     STORE_INCOMPLETE);
     assert_non_null(strstr(detail, "create an empty one"));
     assert_false(store_has_old_builds(dir));
     shell("touch store.db-wal");
