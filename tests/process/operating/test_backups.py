@@ -157,7 +157,8 @@ def _():
         for name in ("store.db", "store.db-wal", "store.lock", "ballast", "store.db-journal",
                      "tls-peers.pem", "tls-peers.cas"):
             fails(1, theirs.lockctl("backup", theirs.folder / name), "a replica's store")
-        ok(theirs.lockctl("backup", theirs.folder / "store.db.backup"))
+        for name in ("store.db.backup", "ancestors.backup"):
+            ok(theirs.lockctl("backup", theirs.folder / name))
         for _ in range(2):
             ok(theirs.lockctl("backup", other.folder / "store.db"))  # Not in a replica's folder.
         path.touch()  # As from mktemp(1).

@@ -187,7 +187,7 @@ static bool is_replicas_name(const char *path)
         "store.db.new*", "store.db.before*", "store.db.rescued*", "store.lock",
         "ballast",       "last-backup",      "first-admin",       "tls-*.pem",
         "old-builds",    "peers-use-tls",    "lockd.sock",        "tls-*.cas",
-        "ancestors",     "ancestors.*",      "tls-*.readmitted"};
+        "ancestors",     "tls-*.readmitted"};
     const char *slash = strrchr(path, '/'), *name = slash != NULL ? slash + 1 : path;
     char lock[PATH_MAX], ballast[PATH_MAX];
     snprintf(lock, sizeof lock, "%.*sstore.lock", (int)(name - path), path);
