@@ -8,6 +8,7 @@ import re
 import signal
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from harness.cell import ENVIRONMENT, LOCKCTL, Cell, shared_cell
 from harness.holding import (claims, ended, has_ended, is_pending, lockctl, only_child, wait_claims,
@@ -296,6 +297,17 @@ def _():
             ended(holder, 0)
         os.kill(keeper_of(cell, "quick"), signal.SIGINT)
         wait_for("SIGINT to release the lock", lambda: claims(cell, "quick") == [])
+
+
+@case("--min-hold: no process outlives a refusal")
+def _():
+    # LeakSanitizer spins forever if SIGCONT arrives during its check, which takes many tries.
+    with shared_cell(1) as cell, ThreadPoolExecutor(8) as pool:
+        command = ("lock", "--try", "--min-hold", "10m", "taken", "true")
+        assert cell.lockctl(*command).returncode == 0
+        for refusal in pool.map(lambda _: cell.lockctl(*command), range(200)):
+            fails(TRY_AGAIN, refusal)
+        os.kill(keeper_of(cell, "taken"), signal.SIGINT)
 
 
 @case("--min-hold: the lock stays held if the cell is out of reach for longer than the lease",

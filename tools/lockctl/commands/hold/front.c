@@ -69,7 +69,8 @@ static int wait_for_report(const struct loop *loop, int pipe, pid_t holder)
     for (;;) {
         loop_wait(&l, UINT64_MAX, /* client= */ false);
         for (int number; (number = loop_next_signal(&l)) != 0;) {
-            if (number != SIGCHLD) {
+            /* The SIGCONT that announces the report is meant only for the front. */
+            if (number != SIGCHLD && !(number == SIGCONT && has_event(pipe, POLLIN))) {
                 loop_pass_on(holder, number);
             }
         }
