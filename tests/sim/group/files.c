@@ -4,7 +4,7 @@
  */
 #include "tests/sim/group/txns.h"
 
-enum { BURST_MAX = 6, OPEN_TXNS_MAX = 3, LARGE_FILE_BYTES = 150 * 1024 };
+enum { BURST_MAX = 6, ADDED_FILES = 6, OPEN_TXNS_MAX = 3, LARGE_FILE_BYTES = 150 * 1024 };
 
 struct node *files_child(struct group *g, const struct node *directory, const char *name)
 {
@@ -125,6 +125,15 @@ static void put_large_file(struct user *u, struct seat *seat, struct node *n)
     memcpy(content, op->content, request.content.size);
     request.content = (struct bytes){.chars = content, .size = sizeof content};
     begin(op, &request);
+}
+
+void files_enlarge(struct user *u, struct seat *seat, const struct top *t)
+{
+    for (int i = 0; i < ADDED_FILES; i++) {
+        char name[PATH_SIZE];
+        snprintf(name, sizeof name, "added%d", i);
+        put(u, seat, child_of(u->group, t, name), /* ttl_ms= */ 0);
+    }
 }
 
 void files_make_directory(struct user *u, struct seat *seat, struct node *n)

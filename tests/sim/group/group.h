@@ -425,6 +425,9 @@ void large_state_replaced(struct cell *c);
  * large directory, and allow a pause that is just enough, or only the default. */
 void large_allow(const struct group *g, struct mover_goal *goal);
 void large_vary(struct group *g, struct mover_goal *goal);
+/* Makes the large directory grow when a mover whose pause is just enough has learned its size. */
+void large_reported(struct group *g, const struct mover_goal *goal,
+                    const struct group_report *report);
 
 void large_applied(const struct applied *a);
 void large_before_turn(struct cell_replica *own, struct replica *r);

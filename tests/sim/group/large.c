@@ -8,8 +8,8 @@
  * spite of the elections that it causes itself.
  */
 #include "paxos/base/min_max.h"
-#include "tests/sim/group/ledger.h"
 #include "tests/sim/group/magnify.h"
+#include "tests/sim/group/users.h"
 
 enum {
     SEEDS_PER_RUN = 6,
@@ -77,6 +77,15 @@ void large_vary(struct group *g, struct mover_goal *goal)
         goal->freeze_ms = 0;
     } else if (kind < 5) {
         goal->freeze_ms = LEAST_PAUSE_MS + (uint32_t)group_size_pause_ms(g->large_size);
+    }
+}
+
+void large_reported(struct group *g, const struct mover_goal *goal,
+                    const struct group_report *report)
+{
+    const bool is_just_enough = goal->freeze_ms > 0 && goal->freeze_ms != LONG_PAUSE_MS;
+    if (g->plan.magnification > 0 && report->verdict == GROUP_TOO_LARGE && is_just_enough) {
+        users_enlarge(g, &g->ledger->tops[0]);
     }
 }
 

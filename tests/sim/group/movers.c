@@ -127,6 +127,7 @@ static void on_received(struct group *g, uint32_t who, uint64_t what, struct byt
                     report.seal, report.sealed_epoch, (int)report.outgoing.phase,
                     (int)report.incoming.phase);
     }
+    large_reported(g, &p->goal, &report);
     mover_receive(p->mover, g->world.now_us / WORLD_MS, &report);
     wire_memory_reset(&m->memory);
     proceed(g, who);

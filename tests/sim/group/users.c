@@ -354,6 +354,28 @@ void users_burst(struct group *g, struct bytes top)
                                .b = BURST_ACTIONS});
 }
 
+/* Event: client `a` adds files to the top-level directory with the index `b`. */
+static void on_enlarge(struct world *w, const struct event *event)
+{
+    struct group *g = group_of(w);
+    struct user *u = &g->users->all[event->a];
+    if (g->users->calm || u->engine == NULL || u->stopped_until_us > w->now_us) {
+        return;
+    }
+    if (holds_maintain_session(u, &u->seats[0])) {
+        files_enlarge(u, &u->seats[0], &g->ledger->tops[event->b]);
+    }
+    user_settle(u);
+}
+
+void users_enlarge(struct group *g, const struct top *t)
+{
+    group_after(g, 0,
+                (struct event){.run = on_enlarge,
+                               .a = draw_below(g, g->plan.users),
+                               .b = (uint64_t)(t - g->ledger->tops)});
+}
+
 /* Event: a client accesses a node of the pending transaction whose call has the id `a`.  `b` is
  * 1 if the sessions that held the node of its last condition have been closed. */
 static void on_interfere(struct world *w, const struct event *event)

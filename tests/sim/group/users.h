@@ -215,6 +215,9 @@ void users_work(struct group *g);
  * migration follow each other. */
 void users_burst(struct group *g, struct bytes top);
 
+/* Makes a random client add files to this top-level directory at once. */
+void users_enlarge(struct group *g, const struct top *t);
+
 /* Makes clients read and write the nodes of a pending transaction. */
 void users_interfere(struct group *g);
 
@@ -275,6 +278,9 @@ struct node *files_any_directory(struct group *g);
 
 /* Returns a random file that any client may write and delete. */
 struct node *files_any(struct group *g);
+
+/* Writes several files that no other workload creates. */
+void files_enlarge(struct user *u, struct seat *seat, const struct top *t);
 
 void files_make_directory(struct user *u, struct seat *seat, struct node *n);
 
