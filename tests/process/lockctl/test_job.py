@@ -7,6 +7,7 @@ harness/jobs.py explains how the cases find processes that are left.
 
 import contextlib
 import os
+import pathlib
 import re
 import select
 import signal
@@ -278,6 +279,30 @@ class Dialogue(Terminal):
             assert ready, f"no {until!r} after {keys!r}: {shown}"
             shown += os.read(self.file, 4096)
         return shown
+
+
+@case("without a terminal, SIGCONT continues a command that SIGTSTP has stopped")
+def _():
+    def is_stopped(pid):
+        return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "T"
+
+    with shared_cell(1) as cell:
+        for options in ((), ("--min-hold", "1ms")):
+            with subprocess.Popen([LOCKCTL, "--endpoints", cell.endpoints, "lock", *options,
+                                   "paused", "sh", "-c", "echo $$; read -r line"],
+                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=ENVIRONMENT,
+                                  start_new_session=True) as process:
+                try:
+                    command = int(process.stdout.readline())
+                    for _ in range(2):
+                        process.send_signal(signal.SIGTSTP)
+                        wait_for("the command to stop", lambda: is_stopped(command))
+                        process.send_signal(signal.SIGCONT)
+                        wait_for("the command to continue", lambda: not is_stopped(command))
+                    process.communicate(b"\n", timeout=LIMIT)
+                    assert process.returncode == 0
+                finally:
+                    process.kill()
 
 
 @case("on a terminal: the command reads it, Ctrl-Z, fg and Ctrl-C work", seconds=60)

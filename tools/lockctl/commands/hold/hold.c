@@ -247,6 +247,12 @@ static void on_job_over(struct hold *h)
     }
 }
 
+static void continue_command(struct hold *h)
+{
+    h->passed_stop = false;
+    job_signal(&h->job, SIGCONT);
+}
+
 /* The terminal stopped the command.  Stops lockctl as well, so that the shell returns, and
  * later continues both.  Meanwhile the supervisor enforces the deadlines. */
 static void suspend(struct hold *h, int number)
@@ -257,7 +263,7 @@ static void suspend(struct hold *h, int number)
                     (unsigned long long)(valid - h->stop_ms) / 1000, h->kind->what);
     }
     loop_suspend(number);
-    job_signal(&h->job, SIGCONT);
+    continue_command(h);
 }
 
 /* A deadline of the job has passed, so all its processes get SIGTERM. */
@@ -383,12 +389,15 @@ static void on_signal(struct hold *h, int number)
     const bool ends = number == SIGINT || number == SIGTERM || number == SIGHUP;
     if (h->phase == HOLD_KEEPING) {
         on_signal_keeping(h, number);
+    } else if (number == SIGCONT && h->passed_stop && h->job.supervisor != 0) {
+        continue_command(h); /* Without a terminal, only the command has stopped. */
     } else if (number == SIGCHLD || number == SIGCONT) {
         on_job(h);
     } else if (number == SIGTSTP && (h->job.supervisor == 0 || h->command_ended)) {
         loop_suspend(number);
     } else if (h->job.supervisor != 0) {
         job_signal(&h->job, number);
+        h->passed_stop = h->passed_stop || number == SIGTSTP;
         if (ends) {
             hold_report_signalled(h);
         }

@@ -82,6 +82,7 @@ struct hold {
     bool told_to_end; /* This process itself got SIGTERM or SIGHUP, not only the front. */
     struct command_job job;
     int command_status;
+    bool passed_stop;              /* The command got SIGTSTP, and no SIGCONT since. */
     bool command_ended;            /* Other processes of the job may be left. */
     bool max_reached;              /* The command was stopped because of --max-hold. */
     uint64_t report_running_at_ms; /* When to print which processes still run. */
