@@ -65,6 +65,9 @@ def _() -> None:
         told(refusal("lockctl backup 1/store.db"), "FILE is a replica's store")
         saves(cell, "lockctl backup 1/saved.db", "1/saved.db")
 
+        told(refusal("lockctl backup --keep 2 1/ancestors"), "DIRECTORY has the name of a file")
+        saves(cell, "lockctl backup --keep 2 1/saved", "1/saved/*.backup")
+
         long = "x" * 247  # Too long for a further "-replaced-1".
         told(refusal(f"echo notes >{long}; lockctl backup {long}"), "give another FILE")
         saves(cell, "lockctl backup short", "short")

@@ -159,6 +159,11 @@ def _():
             fails(1, theirs.lockctl("backup", theirs.folder / name), "a replica's store")
         for name in ("store.db.backup", "ancestors.backup"):
             ok(theirs.lockctl("backup", theirs.folder / name))
+        for form in (("--keep", "2"), ("--group",)):
+            for name in ("ancestors", "ancestors/"):
+                fails(1, theirs.lockctl("backup", *form, f"{theirs.folder}/{name}"),
+                      "a replica uses")
+        ok(theirs.lockctl("backup", "--keep", "2", theirs.folder / "store.db.before-upgrade"))
         for _ in range(2):
             ok(theirs.lockctl("backup", other.folder / "store.db"))  # Not in a replica's folder.
         path.touch()  # As from mktemp(1).

@@ -454,6 +454,11 @@ static enum exit_code cmd_backup(struct lockctl *ctl, int argc, char **argv)
     if (o.record) {
         return record(ctl, path);
     }
+    if ((o.keep > 0 || o.group) && backup_folder_obstructs(path)) {
+        print_error(ctl, /* name= */ NULL,
+                    "DIRECTORY has the name of a file that a replica uses; give a different name");
+        return EXIT_OTHER;
+    }
     if (o.keep > 0) {
         return make_in_folder(ctl, &o, path);
     }

@@ -179,8 +179,8 @@ static void read_origin(const char *path, struct backup_origin *ret_origin)
 }
 
 /* Is `path` one of the FILES of lockd(8), in a replica's folder?  Every build creates store.lock or
- * ballast there. */
-static bool is_replicas_name(const char *path)
+ * ballast there.  With `exact`, a name with a suffix doesn't count. */
+static bool is_replicas_name(const char *path, bool exact)
 {
     static const char *const names[] = {
         "store.db",      "store.db-wal",     "store.db-wal.new",  "store.db-journal",
@@ -193,11 +193,23 @@ static bool is_replicas_name(const char *path)
     snprintf(lock, sizeof lock, "%.*sstore.lock", (int)(name - path), path);
     snprintf(ballast, sizeof ballast, "%.*sballast", (int)(name - path), path);
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        if (fnmatch(names[i], name, /* flags= */ 0) == 0) {
+        const size_t size = strlen(names[i]);
+        const bool has_suffix = names[i][size - 1] == '*' && strlen(name) >= size;
+        if (fnmatch(names[i], name, /* flags= */ 0) == 0 && !(exact && has_suffix)) {
             return access(lock, F_OK) == 0 || access(ballast, F_OK) == 0;
         }
     }
     return false;
+}
+
+bool backup_folder_obstructs(const char *path)
+{
+    char name[PATH_MAX];
+    snprintf(name, sizeof name, "%s", path);
+    for (size_t size = strlen(name); size > 1 && name[size - 1] == '/'; size--) {
+        name[size - 1] = '\0';
+    }
+    return access(name, F_OK) != 0 && is_replicas_name(name, /* exact= */ true);
 }
 
 enum backup_occupant backup_identify(const char *path, struct backup_origin *ret_origin)
@@ -206,7 +218,7 @@ enum backup_occupant backup_identify(const char *path, struct backup_origin *ret
     char header[APPLICATION_AT + 4] = "";
     struct stat found, link;
     *ret_origin = (struct backup_origin){.slot = 0};
-    if (is_replicas_name(path)) {
+    if (is_replicas_name(path, /* exact= */ false)) {
         return OCCUPANT_STORE;
     }
     if (stat(path, &found) != 0 || lstat(path, &link) != 0 || !S_ISREG(found.st_mode)) {

@@ -53,6 +53,9 @@ struct backup_origin {
     bool of_group; /* It is one file of a group backup. */
 };
 
+/* Would a new folder at `path` take the name of a file that a replica needs? */
+bool backup_folder_obstructs(const char *path);
+
 /* Identifies a file without verifying it. */
 enum backup_occupant backup_identify(const char *path, struct backup_origin *ret_origin);
 
