@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #define ENDPOINTS_DEFAULT "127.0.0.1:7400"
 enum { DRIFT_PPM_DEFAULT = 10000, CONNECT_MS_DEFAULT = 1000 };
@@ -112,6 +113,17 @@ static bool are_local(const char *endpoints)
     return local;
 }
 
+/* Call if the file of `l->faulty` couldn't be loaded.  An earlier client may have drained it. */
+static void mention_pipe(struct loading *l)
+{
+    struct stat found;
+    const size_t used = strlen(l->fault);
+    if (stat(*value_of(l, l->faulty), &found) == 0 && S_ISFIFO(found.st_mode)) {
+        snprintf(l->fault + used, sizeof l->fault - used,
+                 "; a pipe can be read only once, so save its content in a file first");
+    }
+}
+
 static bool load_credential(struct loading *l, struct connection_tls *tls)
 {
     const struct lockd_client_options *o = &l->options;
@@ -127,6 +139,9 @@ static bool load_credential(struct loading *l, struct connection_tls *tls)
     fork_gate_enter();
     const bool is_read = credential_read(o->credential, tls->credential_text, l->fault);
     fork_gate_leave();
+    if (!is_read) {
+        mention_pipe(l);
+    }
     return is_read;
 }
 
@@ -163,6 +178,7 @@ static bool load_certificates(struct loading *l, struct connection_tls *tls)
     fork_gate_leave();
     if (tls->certificates == NULL) {
         l->faulty = faulty_file(l);
+        mention_pipe(l);
     }
     return tls->certificates != NULL;
 }

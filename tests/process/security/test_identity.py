@@ -289,6 +289,23 @@ def _():
             assert done.returncode == 64 and text[30:50] not in done.stderr.decode(), done
 
 
+@case("a command that needs a piped credential or certificate twice names the cause")
+def _():
+    with running() as cell:
+        files = {**cell.identity(ADMIN), "LOCKD_CREDENTIAL_FILE": make_credential(cell, ADMIN)[0]}
+
+        def piped(variable, command):
+            return run("bash", "-c", f"{variable}=<(cat ${variable}) {LOCKCTL} "
+                       f"--endpoints {cell.endpoints} {command}", identity=files)
+
+        for variable in ("LOCKD_CA", "LOCKD_CERT", "LOCKD_KEY", "LOCKD_CREDENTIAL_FILE"):
+            ok(piped(variable, "ls"))
+            for command in ("status", "lock --min-hold 1ms piped true"):
+                done = piped(variable, command)
+                assert done.returncode != 0, done
+                assert b"a pipe can be read only once" in done.stdout + done.stderr, done
+
+
 @case("a credential counts only if a list protects its file")
 def _():
     with Cell(1) as cell:
