@@ -218,13 +218,18 @@ def deep(top):
 def _():
     with Cell(count=1) as cell, contextlib.ExitStack() as stack:
         master = start_with_little_memory(cell, 160)
-        connections = [stack.enter_context(master.connect()) for _ in range(200)]
-        master.pause()
-        for number, each in enumerate(connections):
-            puts = [{"op": "put", **deep(f"{number}-{n}")} for n in range(64)]
-            each.request("node.txn", then=puts)
-        master.resume()
-        assert sum(count_refusals(each, 1) for each in connections) > 0
+        waiting = {number: stack.enter_context(master.connect()) for number in range(200)}
+        answers = {}
+        # On a slow machine, the backlog's time limit comes first, and asks for another attempt.
+        while not any("memory" in answer for answer in answers.values()):
+            assert waiting, "there is no limit"
+            master.pause()
+            for number, each in waiting.items():
+                each.request("node.txn", then=[{"op": "put", **deep(f"{number}-{n}")}
+                                               for n in range(64)])
+            master.resume()
+            answers = {number: json.dumps(each.answer()) for number, each in waiting.items()}
+            waiting = {n: each for n, each in waiting.items() if "overloaded" in answers[n]}
         limit_mib = json.loads(master.config_path.read_text())["memory_limit_mib"]
         assert master.peak_rss_kib() // 1024 < limit_mib, (master.peak_rss_kib(), limit_mib)
 
