@@ -7,6 +7,7 @@ import os
 import re
 import select
 import socket
+import time
 
 from harness import znodes
 from harness import zookeeper as zk
@@ -276,12 +277,22 @@ def _():
         with master.connect() as user:
             send_all(user, "node.put", [{"name": f"/ls/local/acl/{n}", "content": "*",
                                          "parents": True} for n in range(65)])
+            renewed = time.monotonic()
             sessions = [user.call("session.open", lease_ms=60000)["session"] for _ in range(400)]
+
+            def keep_sessions():
+                """An expired session would free its results, and end the shortage."""
+                nonlocal renewed
+                if time.monotonic() > renewed + 15:
+                    renewed = time.monotonic()
+                    send_all(user, "session.keepalive", [{"session": each} for each in sessions])
+
             send_all(user, "node.put", [{"name": f"/ls/local/f{n}", "content": ""}
                                         for n in range(4200)])
             fill(user, 100_000)
             same = [{"op": "set_acl", "name": "/ls/local/f0", "read": "0"}] * 128
             for number in range(8000):
+                keep_sessions()
                 user.request("node.txn", session=sessions[number % 400], request=number // 400 + 1,
                              then=same)
                 if count_refusals(user, 1) > 0:
@@ -289,6 +300,7 @@ def _():
             else:
                 raise AssertionError("the results have no limit")
             for n in range(4200):
+                keep_sessions()
                 user.request("node.set_acl", name=f"/ls/local/f{n}", read=str(n % 65),
                              write=str(n // 65))
                 if count_refusals(user, 1) > 0:
