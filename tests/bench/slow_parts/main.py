@@ -9,6 +9,10 @@ Clients write alternately without and with each trouble.  The trouble begins whi
 A follower that catches up writes hundreds of MiB within seconds, which would slow all replicas on a
 shared disk.  Its store is therefore in memory, and it runs only when a core is idle.  It still
 disturbs the machine, so a catch-up from the log is compared with the same one in a second cell.
+
+A write waits for the faster of two followers, so a near one hides the other's waits for a
+processor.  A distant one can't, and that alone may double the 99th percentile on shared cores.  It
+is therefore compared with a near read replica, which does the same work and has no vote.
 """
 
 import concurrent.futures
@@ -19,7 +23,7 @@ import time
 import typing
 
 import troubles
-from troubled import Troubled
+from troubled import Troubled, TwoVoters
 
 from harness.measuring import (WITH, WITHOUT, Pairs, chosen, describe, in_ms, parser_of, show,
                                work)
@@ -38,6 +42,7 @@ class Trouble:
     copies: bool = False
     # The run without the trouble has it in another cell, which uses the same processors.
     next_door: bool = False
+    two_voters: bool = False  # The run without the trouble measures a cell of that kind.
 
 
 # (settings of a cell, troubles to measure there).  A replica that writes much is `apart`, or it
@@ -47,7 +52,7 @@ CELLS = (
           Trouble("a follower is stopped", troubles.stopped),
           Trouble("a follower is killed", troubles.killed),
           Trouble("a follower's syncs take 50 ms", troubles.slow_disk))),
-    ({"far": True}, (Trouble("a follower is 50 ms away", troubles.slow_link),)),
+    ({"far": True}, (Trouble("a follower is 50 ms away", troubles.slow_link, two_voters=True),)),
     ({"apart": True},
      (Trouble("a follower catches up from the log", troubles.catches_up, next_door=True),)),
     ({"apart": True, "state_mib": troubles.STATE_MIB},
@@ -115,7 +120,7 @@ def pair(cell, neighbour, outcome, seconds):
         next(elsewhere)
         quiet = work_during(elsewhere, cell, seconds, outcome.options)
     else:
-        quiet = work(cell, seconds, *outcome.options)
+        quiet = work(neighbour if outcome.trouble.two_voters else cell, seconds, *outcome.options)
     troubled = work_during(scene, cell, seconds, outcome.options)
     outcome.pairs.add(quiet, troubled)
     complain(f"{outcome.trouble.name}, {outcome.load}: " + ", then ".join(
@@ -131,6 +136,9 @@ def measure(settings, wanted, options):
         cell.start()
         if any(trouble.next_door for trouble in wanted):
             neighbour = stack.enter_context(Troubled(**settings))
+            neighbour.start()
+        elif any(trouble.two_voters for trouble in wanted):
+            neighbour = stack.enter_context(TwoVoters())
             neighbour.start()
         most = work(cell, min(options.seconds, 2), *CLIENTS)["ops_per_s"]
         rate = 100 * max(1, round(most / 300))

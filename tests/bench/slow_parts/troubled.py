@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""troubled.py -- a cell with a follower whose disk and link can be made slow."""
+"""troubled.py -- a cell with a follower whose disk and link can be made slow, and its control."""
 
 import pathlib
 import shutil
@@ -8,6 +8,7 @@ import tempfile
 
 from harness.cell import LOCKD, Cell
 from harness.disk import faulty
+from harness.outcome import ok
 from harness.programs import BUILD
 from harness.tap import wait_for
 from harness.user import give_away
@@ -106,3 +107,29 @@ class Troubled(Cell):
         """Waits until the victim has caught up with the others."""
         wait_for("the victim", self.victim.status, TIMEOUT_S)
         self.wait_caught_up(self.victim, TIMEOUT_S)
+
+
+class TwoVoters(Cell):
+    """A cell whose third member is a read replica, behind a Link without delay."""
+
+    def __init__(self):
+        super().__init__(count=2, plain=True)
+        self.link = None
+
+    def __exit__(self, *error):
+        try:
+            super().__exit__(*error)
+        finally:
+            if self.link is not None:
+                self.link.close()
+
+    def start(self):
+        master = super().start()
+        wait_for("the level of read replicas", lambda: master.status()["level"] >= 11)
+        reader = self.new_replica(3)
+        self.replicas.append(reader)
+        self.link = Link(reader)
+        ok(master.lockctl("member", "add", "--read-replica", reader.number, reader.peer))
+        ok(reader.lockd("init", "--join"))
+        reader.start()
+        self.wait_caught_up(reader)
