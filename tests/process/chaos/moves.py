@@ -7,6 +7,7 @@ from __future__ import annotations
 import collections
 import functools
 import itertools
+import math
 import signal
 import statistics
 import subprocess
@@ -108,7 +109,8 @@ class Moves(Run):
         Returns the kill as it has struck; None if lockctl ended before the phase was seen."""
         self.log(f"group {' '.join(words)}")
         process = self.start_command(*words)
-        seen = None if kill is None else stop_at(self.group, process, kill.phase)
+        pause_s = 0.75 * FREEZE_S if self.options.tight else math.inf
+        seen = None if kill is None else stop_at(self.group, process, kill.phase, pause_s)
         if seen is None:
             self.end_command(process)
             return None

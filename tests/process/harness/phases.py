@@ -8,6 +8,7 @@ they show the phase or a later one.
 from __future__ import annotations
 
 import contextlib
+import math
 import signal
 import subprocess
 import time
@@ -54,17 +55,24 @@ def has_reached(phase: str, wanted: str) -> bool:
     return MOVE_PHASES.index(phase) >= MOVE_PHASES.index(wanted)
 
 
-def stop_at(group: Group, process: subprocess.Popen[bytes], phase: str) -> Sighting | None:
+def stop_at(group: Group, process: subprocess.Popen[bytes], phase: str,
+            pause_s: float = math.inf) -> Sighting | None:
     """Stops lockctl with SIGSTOP.  None: it has ended before the phase was seen.
 
-    lockctl runs only in short slices between two looks, so a busy machine can't hide a phase."""
+    lockctl runs only in short slices between two looks, so a busy machine can't hide a phase.
+    That slows a move, and could make every attempt exceed --max-pause.  So lockctl is also stopped,
+    in whatever phase, once a directory has been frozen for `pause_s`."""
+    unfrozen_at = time.monotonic()
     with contextlib.ExitStack() as stack:
         clients = {cell: stack.enter_context(cell.client(None if cell.plain else ADMIN))
                    for cell in group.cells.values()}
         while process.poll() is None:
             process.send_signal(signal.SIGSTOP)
             seen = sight({cell: look(client) for cell, client in clients.items()})
-            if seen is not None and has_reached(seen.phase, phase):
+            if seen is None or seen.phase not in ("frozen", "full"):
+                unfrozen_at = time.monotonic()
+            if seen is not None and (has_reached(seen.phase, phase) or
+                                     time.monotonic() > unfrozen_at + pause_s):
                 return seen
             if seen is not None and seen.phase == "announced":
                 time.sleep(0.02)  # Holders may take a second to bind; this saves processor time.
