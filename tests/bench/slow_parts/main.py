@@ -42,7 +42,7 @@ class Trouble:
     copies: bool = False
     # The run without the trouble has it in another cell, which uses the same processors.
     next_door: bool = False
-    two_voters: bool = False  # The run without the trouble measures a cell of that kind.
+    two_voters: bool = False  # The run without the trouble measures a TwoVoters cell.
 
 
 # (settings of a cell, troubles to measure there).  A replica that writes much is `apart`, or it

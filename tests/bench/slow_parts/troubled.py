@@ -47,7 +47,20 @@ class Link:
         self.process.wait(10)
 
 
-class Troubled(Cell):
+class Linked(Cell):
+    """A cell that may have a Link, which ends with it."""
+
+    link = None
+
+    def __exit__(self, *error):
+        try:
+            super().__exit__(*error)
+        finally:
+            if self.link is not None:
+                self.link.close()
+
+
+class Troubled(Linked):
     """A cell with a `victim`, a follower whose disk can be made slow, and `state_mib` of files.
 
     far: the others reach the victim through a Link.
@@ -71,8 +84,6 @@ class Troubled(Cell):
         try:
             super().__exit__(*error)
         finally:
-            if self.link is not None:
-                self.link.close()
             if self.memory is not None:
                 shutil.rmtree(self.memory)
 
@@ -109,19 +120,11 @@ class Troubled(Cell):
         self.wait_caught_up(self.victim, TIMEOUT_S)
 
 
-class TwoVoters(Cell):
+class TwoVoters(Linked):
     """A cell whose third member is a read replica, behind a Link without delay."""
 
     def __init__(self):
         super().__init__(count=2, plain=True)
-        self.link = None
-
-    def __exit__(self, *error):
-        try:
-            super().__exit__(*error)
-        finally:
-            if self.link is not None:
-                self.link.close()
 
     def start(self):
         master = super().start()

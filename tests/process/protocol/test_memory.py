@@ -221,7 +221,7 @@ def _():
         master = start_with_little_memory(cell, 160)
         waiting = {number: stack.enter_context(master.connect()) for number in range(200)}
         answers = {}
-        # On a slow machine, the backlog's time limit comes first, and asks for another attempt.
+        # A slow machine refuses them as overloaded before the memory is full, so resend those.
         while not any("memory" in answer for answer in answers.values()):
             assert waiting, "there is no limit"
             master.pause()
