@@ -13,7 +13,9 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.BooleanSupplier;
 import java.util.logging.Logger;
 import java.util.stream.Stream;
 import lockd.HeldLock;
@@ -51,6 +53,8 @@ final class Habits {
       case "callbacks" -> callbacks();
       case "no_threads" -> noThreads();
       case "no_memory" -> noMemory();
+      case "swallowed_interrupt" -> swallowedInterrupt();
+      case "brief_shortage" -> briefShortage();
       case "interrupts" -> interrupts();
       case "close" -> close();
       case "close_with_delay" -> closeWithDelay();
@@ -277,23 +281,75 @@ final class Habits {
     FutureTask<Boolean> sleeper = new FutureTask<>(() -> {
       client.lock(name + "/sleeper").interruptOnLoss().acquire();
       sleeps.complete(null);
-      try {
-        Thread.sleep(60_000);
-        return false;
-      } catch (InterruptedException e) {
-        return true;
-      }
+      return isInterruptedWithin(60_000);
     });
     new Thread(sleeper).start();
     sleeps.get();
     HeldLock lock = client.lock(name + "/full").interruptOnLoss().acquire();
     final CompletableFuture<String> lost = lock.lost();
+    fillHeapUntil(Thread.currentThread()::isInterrupted);
+    expect(Thread.currentThread().isInterrupted(), "the holder wasn't interrupted");
+    new FutureTask<>(lock::close, null).run();
+    expect(!isInterruptedWithin(300), "an interrupt came after the lock was closed");
+    expect(sleeper.get(), "a sleeping holder didn't get its InterruptedException");
+    lost.get();
+  }
+
+  /** The heap stays full until the interrupt wakes a holder, which survives the resulting error. */
+  private void swallowedInterrupt() throws Exception {
+    CompletableFuture<Void> sleeps = new CompletableFuture<>();
+    AtomicBoolean woken = new AtomicBoolean();
+    FutureTask<Boolean> worker = new FutureTask<>(() -> {
+      client.lock(name + "/full").interruptOnLoss().acquire();
+      sleeps.complete(null);
+      while (true) {
+        try {
+          return isInterruptedWithin(woken.get() ? 20_000 : 60_000);
+        } catch (OutOfMemoryError expected) {
+          // The work goes on.
+        } finally {
+          woken.set(true);
+        }
+      }
+    });
+    new Thread(worker).start();
+    sleeps.get();
+    fillHeapUntil(woken::get);
+    expect(worker.get(), "the holder works on without its lock");
+  }
+
+  /** The library's own threads needn't notice the shortage that swallows an interrupt. */
+  private void briefShortage() throws Exception {
+    client.lock(name + "/full").interruptOnLoss().acquire();
+    expect(isInterruptedWithin(60_000), "the holder wasn't interrupted");
+    try {
+      ballast = new Object[Integer.MAX_VALUE / 2];
+      faults.add("the heap is too large for this test");
+    } catch (OutOfMemoryError e) {
+      int repeats = 0;
+      while (repeats < 10 && isInterruptedWithin(repeats == 0 ? 20_000 : 500)) {
+        repeats++;
+      }
+      expect(repeats > 0, "the interrupt wasn't repeated");
+      expect(repeats < 10, "the interrupts outlast the shortage");
+    }
+  }
+
+  private static boolean isInterruptedWithin(long ms) {
+    try {
+      Thread.sleep(ms);
+      return false;
+    } catch (InterruptedException e) {
+      return true;
+    }
+  }
+
+  private static void fillHeapUntil(BooleanSupplier isOver) {
     LockSupport.parkNanos(System.nanoTime() % 2); // Links both calls while there is memory.
-    Thread self = Thread.currentThread();
     for (long end = System.nanoTime() + 60_000_000_000L;
-        !self.isInterrupted() && System.nanoTime() < end; LockSupport.parkNanos(20_000_000)) {
+        !isOver.getAsBoolean() && System.nanoTime() < end; LockSupport.parkNanos(20_000_000)) {
       try {
-        while (!self.isInterrupted()) {
+        while (!isOver.getAsBoolean()) {
           ballast = new Object[] {ballast};
         }
       } catch (OutOfMemoryError expected) {
@@ -301,9 +357,6 @@ final class Habits {
       }
     }
     ballast = null;
-    expect(Thread.interrupted(), "the holder wasn't interrupted");
-    expect(sleeper.get(), "a sleeping holder didn't get its InterruptedException");
-    lost.get();
   }
 
   private static Stream<Thread> threads() {

@@ -90,9 +90,15 @@ def _(t):
     learns_of_loss(t, ask, lambda: has_habit(t, ask, "no_threads"))
 
 
-habit_with_loss("a loss is reported while the heap is full, and the client recovers", "no_memory", {
+NO_FULL_HEAP = {
     "C Python lockctl": "a lease needs no memory; tests/unit/libclient fails each allocation",
-    "Go Node": "a full heap ends the process"}, last_lock="full")
+    "Go Node": "a full heap ends the process"}
+habit_with_loss("a loss is reported while the heap is full, and the client recovers", "no_memory",
+                NO_FULL_HEAP, last_lock="full")
+habit_with_loss("an interrupt that a full heap has swallowed is repeated", "swallowed_interrupt",
+                NO_FULL_HEAP, last_lock="full")
+habit_with_loss("an interrupt is repeated if only the holder found the heap full", "brief_shortage",
+                NO_FULL_HEAP, last_lock="full")
 
 
 @scenario("interrupts of the library's threads cost no lock", {

@@ -3,6 +3,7 @@
 package lockd;
 
 import com.google.gson.JsonObject;
+import java.lang.ref.SoftReference;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.HashMap;
@@ -38,6 +39,8 @@ final class Engine {
   final List<Session> sessions = new ArrayList<>();
   /** The locks that the client holds or awaits. Its forEach() needs no memory. */
   final Set<HeldLock> locks = Collections.newSetFromMap(new HashMap<>());
+  /** The lost locks whose holders may yet miss their interrupts. */
+  final Set<HeldLock> lostLocks = Collections.newSetFromMap(new HashMap<>());
   final Bindings bindings = new Bindings(this);
   long lastHandle;
   volatile long endedSessions;
@@ -47,6 +50,10 @@ final class Engine {
   volatile boolean mustCheckLocks;
   /** The heap was full at the last tick. */
   volatile boolean lacksMemory;
+  /** Any thread may have run out of memory since the previous tick. */
+  boolean mayLackMemory;
+  /** The JVM clears this before any thread gets an OutOfMemoryError from the heap. */
+  private SoftReference<Object> canary = new SoftReference<>(new Object());
   private volatile byte[] spare; // Shows that the heap has room again.
   private final List<Link> links = new ArrayList<>(); // Until all their requests have ended.
   private final List<Cell> cells = new ArrayList<>(); // The first has the configured endpoints.
@@ -243,7 +250,11 @@ final class Engine {
           if (stopped) {
             return;
           }
+          mayLackMemory = lacksMemory || canary.get() == null;
           stopUnsafeLocks();
+          if (mayLackMemory) {
+            canary = new SoftReference<>(new Object());
+          }
           tick();
         }
         threads.startDeferred();
@@ -273,6 +284,7 @@ final class Engine {
     if (mustCheckLocks) {
       locks.forEach(STOP_IF_UNSAFE);
     }
+    lostLocks.forEach(STOP_IF_UNSAFE);
   }
 
   private void tick() {
@@ -280,6 +292,7 @@ final class Engine {
       mustCheckLocks = false;
       List.copyOf(locks).forEach(HeldLock::forgetIfLost);
     }
+    lostLocks.removeIf(lock -> !lock.mayMissInterrupt());
     for (Session session : List.copyOf(sessions)) {
       long now = Clock.now();
       if (now >= session.safeUntil + GRACE_MS) {

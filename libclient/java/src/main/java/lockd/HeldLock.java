@@ -16,6 +16,7 @@ public final class HeldLock implements AutoCloseable {
   private static final String UNKNOWN = "the outcome of an acquire is unknown";
   private static final String RELEASE_FAILED = "a release has failed";
   private static final long POSTPONE_MS = 3000; // See interruptIfDue().
+  private static final long AT_RISK_MS = 3000; // See planRepeat().
   /** The locks whose loss interrupts this thread. */
   private static final ThreadLocal<List<HeldLock>> ARMED = ThreadLocal.withInitial(ArrayList::new);
 
@@ -28,7 +29,8 @@ public final class HeldLock implements AutoCloseable {
   final Engine engine;
   private final String name;
   private Thread holder; // The thread to interrupt at a loss, or null.
-  private long interruptBy; // Is 0 unless the interrupt is still due.
+  private long interruptBy; // Is 0 unless an interrupt is due.
+  private long atRiskUntil; // Is 0 unless a full heap may swallow the interrupt.
   private final Object interrupting = new Object();
   private volatile Thread toInterrupt; // The holder, while another thread is to interrupt it.
   /** Whether returned work was cancelled. Nothing shows when such work ends. */
@@ -150,6 +152,7 @@ public final class HeldLock implements AutoCloseable {
   /** Returns whether the lock must be released. */
   private boolean stopRelying() {
     synchronized (engine) {
+      cancelOwnInterrupt();
       if (released) {
         return false;
       }
@@ -158,12 +161,19 @@ public final class HeldLock implements AutoCloseable {
         ARMED.get().remove(this);
       }
       if (!isValid()) {
-        interruptBy = holder == Thread.currentThread() ? 0 : interruptBy;
+        cancelOwnInterrupt(); // The loss may be new.
         settleInterrupt();
       }
       check();
       held = false;
       return true;
+    }
+  }
+
+  private void cancelOwnInterrupt() {
+    if (holder == Thread.currentThread()) {
+      interruptBy = 0;
+      atRiskUntil = 0;
     }
   }
 
@@ -387,7 +397,31 @@ public final class HeldLock implements AutoCloseable {
     if (held && !isSafe()) {
       stop(Engine.LEASE_OVER);
     }
+    planRepeat();
     interruptIfDue();
+  }
+
+  /**
+   * An interrupt that has become an OutOfMemoryError is gone, and the holder may work on. It is
+   * therefore repeated if the heap was full before the holder took it, or soon afterwards.
+   */
+  private void planRepeat() {
+    if (atRiskUntil == 0 || interruptBy != 0) {
+      return;
+    }
+    if (!holder.isAlive()) {
+      atRiskUntil = 0;
+    } else if (engine.mayLackMemory) {
+      interruptBy = Clock.now() + POSTPONE_MS;
+    } else if (toInterrupt != null || holder.isInterrupted()) {
+      atRiskUntil = Clock.now() + AT_RISK_MS;
+    } else if (Clock.now() >= atRiskUntil) {
+      atRiskUntil = 0;
+    }
+  }
+
+  boolean mayMissInterrupt() {
+    return atRiskUntil != 0;
   }
 
   /**
@@ -402,7 +436,8 @@ public final class HeldLock implements AutoCloseable {
     Thread.State state = holder.getState();
     if (!engine.lacksMemory || engine.closed || Clock.now() >= interruptBy
         || state != Thread.State.WAITING && state != Thread.State.TIMED_WAITING) {
-      interruptBy = 0;
+      interruptBy = engine.mayLackMemory ? Clock.now() + POSTPONE_MS : 0;
+      atRiskUntil = Clock.now() + AT_RISK_MS;
       toInterrupt = holder;
       if (state != Thread.State.RUNNABLE || holder == Thread.currentThread()
           || engine.lacksMemory || !handOverInterrupt()) {
@@ -450,9 +485,12 @@ public final class HeldLock implements AutoCloseable {
   }
 
   void forgetIfLost() {
-    if (interruptBy != 0) {
+    if (interruptBy != 0 && !mayMissInterrupt()) { // The first interrupt is still due.
       engine.mustCheckLocks = true;
     } else if (lossReason != null && !engine.closed && engine.locks.contains(this)) {
+      if (mayMissInterrupt()) {
+        engine.lostLocks.add(this);
+      }
       forget(lossReason);
       engine.background(() -> Engine.log(lossMessage()));
     }

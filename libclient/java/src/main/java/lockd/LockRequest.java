@@ -65,7 +65,10 @@ public final class LockRequest {
     return with("lock_delay_ms", delay.toMillis() == 0 && !delay.isZero() ? -1 : delay.toMillis());
   }
 
-  /** Interrupts the acquiring thread if the lock is lost before it is closed. */
+  /**
+   * Interrupts the acquiring thread if the lock is lost before it is closed. A full heap can
+   * swallow an interrupt, so it is then repeated until that thread closes the lock.
+   */
   public LockRequest interruptOnLoss() {
     options.interruptOnLoss = true;
     return this;
