@@ -9,6 +9,7 @@ import java.util.Map;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.CopyOnWriteArraySet;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.ThreadPoolExecutor;
@@ -52,6 +53,7 @@ final class Habits {
       case "handled_loss" -> handledLoss();
       case "callbacks" -> callbacks();
       case "no_threads" -> noThreads();
+      case "starved_threads" -> starvedThreads();
       case "no_memory" -> noMemory();
       case "swallowed_interrupt" -> swallowedInterrupt();
       case "brief_shortage" -> briefShortage();
@@ -273,6 +275,19 @@ final class Habits {
         throw new OutOfMemoryError("unable to create native thread");
       });
     }
+  }
+
+  /** The heap runs full just after each thread has started. */
+  private void starvedThreads() throws Exception {
+    Object callbacks = member(client, "engine", "reporter", "callbacks");
+    Field threads = callbacks.getClass().getDeclaredField("threads");
+    threads.setAccessible(true);
+    threads.set(callbacks, new CopyOnWriteArraySet<Thread>() {
+      @Override
+      public boolean add(Thread thread) {
+        throw new OutOfMemoryError("Java heap space");
+      }
+    });
   }
 
   /** The heap stays full until the holder is interrupted. Afterwards, the client must work. */

@@ -101,6 +101,12 @@ habit_with_loss("an interrupt is repeated if only the holder found the heap full
                 NO_FULL_HEAP, last_lock="full")
 
 
+@scenario("a loss is reported although its new thread finds the heap full", NO_FULL_HEAP)
+def _(t):
+    ask = with_short_lease(t)
+    learns_of_loss(t, ask, lambda: has_habit(t, ask, "starved_threads"))
+
+
 @scenario("interrupts of the library's threads cost no lock", {
     "C Python lockctl": "the client's thread blocks all signals",
     "Go Node": "a program can't interrupt goroutines or timers"})

@@ -125,7 +125,11 @@ final class Threads {
     Thread thread = new Thread(work, name) {
       @Override
       public void run() {
-        threads.add(this); // Not earlier, because a thread may fail to start.
+        try {
+          threads.add(this); // Not earlier, because a thread may fail to start.
+        } catch (OutOfMemoryError expected) {
+          // The work may report a loss, which matters more than that join() waits for it.
+        }
         super.run();
       }
     };
