@@ -2,6 +2,7 @@
 
 package lockd;
 
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.locks.LockSupport;
 
 /**
@@ -26,11 +27,20 @@ final class Reporter {
   /** Call before a future is handed out. Throws if there is no thread. */
   void prepare() {
     if (thread == null && !stopped) {
+      rehearse();
       Thread started = new Thread(this::run, "lockd-reporter");
       started.setDaemon(true);
       started.start();
       thread = started;
     }
+  }
+
+  /** Java 17 needs memory to run its first callback, and drops the callback if there is none. */
+  static void rehearse() {
+    CompletableFuture<String> future = new CompletableFuture<>();
+    future.thenRun(() -> {});
+    future.thenRun(() -> {});
+    future.complete("");
   }
 
   /** Allocates no memory. */
