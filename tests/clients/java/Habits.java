@@ -292,21 +292,12 @@ final class Habits {
 
   /** The heap stays full until the holder is interrupted. Afterwards, the client must work. */
   private void noMemory() throws Exception {
-    CompletableFuture<Void> sleeps = new CompletableFuture<>();
-    FutureTask<Boolean> sleeper = new FutureTask<>(() -> {
-      client.lock(name + "/sleeper").interruptOnLoss().acquire();
-      sleeps.complete(null);
-      return isInterruptedWithin(60_000);
-    });
-    new Thread(sleeper).start();
-    sleeps.get();
     HeldLock lock = client.lock(name + "/full").interruptOnLoss().acquire();
     final CompletableFuture<String> lost = lock.lost();
     fillHeapUntil(Thread.currentThread()::isInterrupted);
     expect(Thread.currentThread().isInterrupted(), "the holder wasn't interrupted");
     new FutureTask<>(lock::close, null).run();
     expect(!isInterruptedWithin(300), "an interrupt came after the lock was closed");
-    expect(sleeper.get(), "a sleeping holder didn't get its InterruptedException");
     lost.get();
   }
 

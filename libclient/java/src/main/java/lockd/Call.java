@@ -255,8 +255,8 @@ final class Call {
     try {
       return Link.await(awaited, deadline);
     } catch (LockdException e) {
-      awaited = null;
       noteRefusal(e);
+      awaited = null; // Last, so that an error can't hide a lost attempt.
       throw e;
     }
   }

@@ -59,6 +59,9 @@ final class Engine {
   private final List<Cell> cells = new ArrayList<>(); // The first has the configured endpoints.
   private final Map<String, Cell> routes = new HashMap<>();
   private final CompletableFuture<Void> sessionsClosed = new CompletableFuture<>();
+  private boolean isClosing;
+  private volatile boolean mustResumeClose;
+  private List<HeldLock> stopping; // The locks whose holders get time to stop at the close.
   private Cell home; // The cell to ask first about an unknown name.
 
   Engine(Settings settings) {
@@ -155,30 +158,49 @@ final class Engine {
         .forEach(each -> end(each, "the cell has ended the session"));
   }
 
-  /** Doesn't need the monitor. */
+  /** Doesn't need the monitor. After an error, the client finishes in the background. */
   void close() {
-    List<HeldLock> stopping = null;
+    boolean isFirst;
     synchronized (this) {
-      if (!closed) {
-        stopping = locks.stream().filter(HeldLock::hasOtherHolder).toList();
-        // A lost lock's session must expire instead of being closed, so that lock-delays apply.
-        List.copyOf(locks).forEach(HeldLock::forgetIfLost);
-        closed = true;
-        locks.forEach(lock -> lock.stop("the client was closed"));
-      }
+      isFirst = !isClosing;
+      isClosing = true;
     }
-    if (stopping != null) {
+    if (isFirst) {
       try {
-        long stoppedAt = Clock.now();
-        stopping.forEach(lock -> lock.awaitHolder(stoppedAt));
-        closeSessions();
-      } finally {
-        sessionsClosed.complete(null);
+        closeAll();
+      } catch (Error e) {
+        mustResumeClose = true;
+        throw e;
       }
-      finishClose();
-    } else if (!HeldLock.isThreadArmed()) { // A shutdown hook must not return too early.
-      Threads.awaitUninterruptibly(sessionsClosed, Clock.NEVER);
+    } else {
+      stopLocks();
+      if (!HeldLock.isThreadArmed()) { // A shutdown hook must not return too early.
+        Threads.awaitUninterruptibly(sessionsClosed, Clock.NEVER);
+      }
     }
+  }
+
+  /** May be begun again. */
+  private void closeAll() {
+    try {
+      stopLocks();
+      long stoppedAt = Clock.now();
+      stopping.forEach(lock -> lock.awaitHolder(stoppedAt));
+      closeSessions();
+    } finally {
+      sessionsClosed.complete(null);
+    }
+    finishClose();
+  }
+
+  private synchronized void stopLocks() {
+    if (!closed) {
+      stopping = locks.stream().filter(HeldLock::hasOtherHolder).toList();
+      // A lost lock's session must expire instead of being closed, so that lock-delays apply.
+      List.copyOf(locks).forEach(HeldLock::forgetIfLost);
+      closed = true;
+    }
+    locks.forEach(lock -> lock.stop("the client was closed"));
   }
 
   private void closeSessions() {
@@ -247,7 +269,7 @@ final class Engine {
     while (true) {
       try {
         synchronized (this) {
-          if (stopped) {
+          if (stopped && !mustResumeClose) {
             return;
           }
           mayLackMemory = lacksMemory || canary.get() == null;
@@ -256,6 +278,10 @@ final class Engine {
             canary = new SoftReference<>(new Object());
           }
           tick();
+        }
+        if (mustResumeClose) {
+          background(this::closeAll);
+          mustResumeClose = false;
         }
         threads.startDeferred();
         reporter.callbacks.startDeferred();

@@ -15,8 +15,8 @@ import java.util.stream.Stream;
 public final class HeldLock implements AutoCloseable {
   private static final String UNKNOWN = "the outcome of an acquire is unknown";
   private static final String RELEASE_FAILED = "a release has failed";
-  private static final long POSTPONE_MS = 3000; // See interruptIfDue().
   private static final long AT_RISK_MS = 3000; // See planRepeat().
+  private static final long REPEAT_MS = 250; // How long a repeat may be postponed.
   /** The locks whose loss interrupts this thread. */
   private static final ThreadLocal<List<HeldLock>> ARMED = ThreadLocal.withInitial(ArrayList::new);
 
@@ -136,16 +136,31 @@ public final class HeldLock implements AutoCloseable {
    */
   @Override
   public void close() {
-    if (stopRelying()) {
-      try {
+    try {
+      if (stopRelying()) {
         giveBack(Clock.after(engine.settings.timeout));
-      } catch (Error e) { // The timer then lets the session expire, which frees the lock.
-        synchronized (engine) {
-          lossReason = RELEASE_FAILED;
-          engine.mustCheckLocks = true;
-        }
-        throw e;
       }
+    } catch (Error e) {
+      letExpire(RELEASE_FAILED);
+      throw e;
+    }
+  }
+
+  /** Call after an error that leaves the program without this object. Allocates no memory. */
+  void disown() {
+    if (!released) {
+      letExpire(UNKNOWN);
+    }
+  }
+
+  /** The timer will stop renewing the lock's sessions, whose end frees it. */
+  private void letExpire(String reason) {
+    synchronized (engine) {
+      cancelOwnInterrupt();
+      released = true;
+      held = false;
+      lossReason = lossReason != null ? lossReason : reason;
+      engine.mustCheckLocks = true;
     }
   }
 
@@ -297,7 +312,7 @@ public final class HeldLock implements AutoCloseable {
       if (!request(call, deadline)) {
         return false;
       }
-    } catch (InterruptedException | Error e) {
+    } catch (InterruptedException e) {
       engine.background(() -> abandon(call));
       throw e;
     } catch (TimeoutException e) {
@@ -412,7 +427,7 @@ public final class HeldLock implements AutoCloseable {
     if (!holder.isAlive()) {
       atRiskUntil = 0;
     } else if (engine.mayLackMemory) {
-      interruptBy = Clock.now() + POSTPONE_MS;
+      interruptBy = Clock.now() + REPEAT_MS;
     } else if (toInterrupt != null || holder.isInterrupted()) {
       atRiskUntil = Clock.now() + AT_RISK_MS;
     } else if (Clock.now() >= atRiskUntil) {
@@ -426,8 +441,8 @@ public final class HeldLock implements AutoCloseable {
 
   /**
    * In a full heap, a waiting thread would get an OutOfMemoryError instead of its
-   * InterruptedException, and a virtual one might never wake up. As it does no work while it waits,
-   * its interrupt is postponed a little.
+   * InterruptedException, and a virtual one might never wake up. Its interrupt is therefore
+   * postponed, but only a little, because it may work between two looks at its state.
    */
   private void interruptIfDue() {
     if (interruptBy == 0) {
@@ -436,7 +451,7 @@ public final class HeldLock implements AutoCloseable {
     Thread.State state = holder.getState();
     if (!engine.lacksMemory || engine.closed || Clock.now() >= interruptBy
         || state != Thread.State.WAITING && state != Thread.State.TIMED_WAITING) {
-      interruptBy = engine.mayLackMemory ? Clock.now() + POSTPONE_MS : 0;
+      interruptBy = engine.mayLackMemory ? Clock.now() + REPEAT_MS : 0;
       atRiskUntil = Clock.now() + AT_RISK_MS;
       toInterrupt = holder;
       if (state != Thread.State.RUNNABLE || holder == Thread.currentThread()
@@ -479,9 +494,20 @@ public final class HeldLock implements AutoCloseable {
       if (losses.length > 0) {
         engine.reporter.report(this);
       }
-      interruptBy = holder == null ? 0 : Clock.now() + POSTPONE_MS;
+      interruptBy = holder == null ? 0 : latestInterrupt();
       interruptIfDue();
     }
+  }
+
+  /** The middle of the margin, or a time in the past if a session has ended. */
+  private long latestInterrupt() {
+    long latest = Clock.NEVER;
+    for (int i = 0; i < sessions.size(); i++) {
+      Session session = sessions.get(i);
+      long middle = (session.safeUntil + session.leaseUntil) / 2;
+      latest = Math.min(latest, session.endReason == null ? Math.max(middle, 1) : 1);
+    }
+    return latest;
   }
 
   void forgetIfLost() {

@@ -76,13 +76,13 @@ public final class LockRequest {
 
   /** Waits for the lock, and creates its file if necessary. */
   public HeldLock acquire() throws InterruptedException {
-    return armed(request(Clock.NEVER, Clock.NEVER));
+    return armed(request(Clock.NEVER, Clock.NEVER)).get();
   }
 
   /** Waits for the lock for at most this long. With zero, the lock must be free. */
   public Optional<HeldLock> tryAcquire(Duration timeout) throws InterruptedException {
     try {
-      return Optional.of(armed(request(timeout)));
+      return armed(request(timeout));
     } catch (LockdException e) {
       if (e.is("locked", "lock_delay")) {
         return Optional.empty();
@@ -119,23 +119,33 @@ public final class LockRequest {
     Op.put(options.name, value); // Refuses a bad value before the wait.
     while (true) {
       HeldLock lock = request(Clock.NEVER, Clock.NEVER);
-      boolean leads = false;
       try {
-        client.put(options.name, value, WriteOption.ifHeld(lock.sequencer()));
-        leads = lock.isValid();
-      } catch (LockdException e) {
-        if (lock.isValid() && !e.is(LockdException.UNAVAILABLE, LockdException.UNKNOWN_OUTCOME)) {
-          throw e;
+        if (proclaim(lock, value)) {
+          return armed(lock).get();
         }
-      } finally {
-        if (!leads) {
-          client.engine.background(lock::close);
-        }
-      }
-      if (leads) {
-        return armed(lock);
+      } catch (Error e) {
+        lock.disown();
+        throw e;
       }
     }
+  }
+
+  /** Releases the lock unless the client leads afterwards. */
+  private boolean proclaim(HeldLock lock, byte[] value) throws InterruptedException {
+    boolean leads = false;
+    try {
+      client.put(options.name, value, WriteOption.ifHeld(lock.sequencer()));
+      leads = lock.isValid();
+    } catch (LockdException e) {
+      if (lock.isValid() && !e.is(LockdException.UNAVAILABLE, LockdException.UNKNOWN_OUTCOME)) {
+        throw e;
+      }
+    } finally {
+      if (!leads) {
+        client.engine.background(lock::close);
+      }
+    }
+    return leads;
   }
 
   private LockRequest with(String parameter, Object value) {
@@ -145,15 +155,26 @@ public final class LockRequest {
 
   private static <T, E extends Exception> T run(HeldLock lock, Work<T, E> work)
       throws E, InterruptedException {
-    lock.arm();
-    return LockedWork.run(lock, work);
+    try {
+      lock.arm();
+      return LockedWork.run(lock, work);
+    } catch (Error e) {
+      lock.disown();
+      throw e;
+    }
   }
 
-  private HeldLock armed(HeldLock lock) {
-    if (options.interruptOnLoss) {
-      lock.arm();
+  /** Also makes the result of tryAcquire(), because that needs memory too. */
+  private Optional<HeldLock> armed(HeldLock lock) {
+    try {
+      if (options.interruptOnLoss) {
+        lock.arm();
+      }
+      return Optional.of(lock);
+    } catch (Error e) {
+      lock.disown();
+      throw e;
     }
-    return lock;
   }
 
   private HeldLock request(Duration timeout) throws InterruptedException {
@@ -175,8 +196,13 @@ public final class LockRequest {
         }
       };
       HeldLock lock = new HeldLock(client.engine, name);
-      if (lock.acquire(call, deadline)) {
-        return lock;
+      try {
+        if (lock.acquire(call, deadline)) {
+          return lock;
+        }
+      } catch (Error e) {
+        lock.disown();
+        throw e;
       }
       Clock.pause(REPEAT_MS, deadline);
       if (Clock.now() >= deadline) {

@@ -27,7 +27,7 @@ final class LockedWork {
     T result;
     try {
       result = work.run(lock);
-      finish(lock, result);
+      finishDespiteFullHeap(lock, result);
     } catch (Exception | Error failure) {
       try {
         lock.endBlock();
@@ -81,6 +81,26 @@ final class LockedWork {
 
   private static boolean isLazy(Object part) {
     return part instanceof BaseStream || part instanceof Flow.Publisher;
+  }
+
+  /**
+   * The returned work may still run, so a lack of memory is no reason to release the lock. The
+   * attempts end after a lease, because a result may be too large ever to be searched.
+   */
+  private static void finishDespiteFullHeap(HeldLock lock, Object result)
+      throws InterruptedException {
+    for (long deadline = Clock.NEVER; ; ) {
+      try {
+        finish(lock, result);
+        return;
+      } catch (OutOfMemoryError e) {
+        deadline = Math.min(deadline, Clock.after(lock.engine.settings.lease));
+        if (!lock.isValid() || Clock.now() >= deadline) {
+          throw e;
+        }
+        Thread.yield();
+      }
+    }
   }
 
   /**
