@@ -19,6 +19,7 @@ final class Clock {
   private static final long JUMP_MS = 20;
   // Stays open, because the process may have no free descriptor later.
   private static final RandomAccessFile UPTIME = openUptime();
+  private static final byte[] UPTIME_TEXT = new byte[64]; // The heap may be full later.
   private static final Clock SYSTEM =
       new Clock(() -> System.nanoTime() / 1_000_000, System::currentTimeMillis, Clock::uptime);
 
@@ -75,12 +76,30 @@ final class Clock {
     try {
       if (UPTIME != null) {
         UPTIME.seek(0);
-        return (long) (Double.parseDouble(UPTIME.readLine().split(" ")[0]) * 1000);
+        int size = UPTIME.read(UPTIME_TEXT);
+        if (size > 0) {
+          return parseUptime(size);
+        }
       }
     } catch (IOException expected) {
       // The wall clock is far ahead of the uptime, so all leases end.
     }
     return System.currentTimeMillis();
+  }
+
+  /** The text begins with the seconds, as in "350.47 ". */
+  private static long parseUptime(int size) {
+    long digits = 0;
+    long divisor = 0; // Until the decimal point.
+    for (int i = 0; i < size && UPTIME_TEXT[i] != ' '; i++) {
+      if (UPTIME_TEXT[i] == '.') {
+        divisor = 1;
+      } else {
+        digits = 10 * digits + UPTIME_TEXT[i] - '0';
+        divisor *= 10;
+      }
+    }
+    return 1000 * digits / Math.max(divisor, 1);
   }
 
   private static RandomAccessFile openUptime() {

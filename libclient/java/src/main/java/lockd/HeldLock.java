@@ -404,7 +404,11 @@ public final class HeldLock implements AutoCloseable {
 
   void lose(String reason) {
     stop(reason);
-    forgetIfLost();
+    try {
+      forgetIfLost();
+    } catch (OutOfMemoryError e) { // The timer repeats it, and isValid() still gives its answer.
+      engine.mustCheckLocks = true;
+    }
   }
 
   /** Allocates no memory. */

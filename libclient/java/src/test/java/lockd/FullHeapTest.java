@@ -7,7 +7,11 @@ import static org.junit.Assert.assertFalse;
 import static org.junit.Assert.assertThrows;
 import static org.junit.Assert.assertTrue;
 
+import com.sun.management.ThreadMXBean;
+import java.lang.management.ManagementFactory;
 import java.lang.reflect.Field;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -17,6 +21,7 @@ import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.Consumer;
 import lockd.testing.TemporaryCell;
 import org.junit.After;
 import org.junit.Rule;
@@ -146,6 +151,39 @@ public class FullHeapTest {
         isOver = client.engine.stopped;
       }
     }
+  }
+
+  @Test
+  public void checksReportLossesThatTheyFindThemselves() throws Exception {
+    LockdClient client = connect();
+    HeldLock lock = client.lock("a").acquire();
+    synchronized (client.engine) {
+      lock.sessions.get(0).safeUntil = 0;
+      lock.sessions = new ArrayList<>(lock.sessions) {
+        @Override
+        public void forEach(Consumer<? super Session> action) {
+          failOnce();
+          super.forEach(action);
+        }
+      };
+      assertFalse(lock.isValid());
+      assertFalse(isFull.get());
+    }
+    assertBecomesFree("a");
+  }
+
+  @Test
+  public void theUptimeNeedsNoMemory() throws Exception {
+    final ThreadMXBean meter = (ThreadMXBean) ManagementFactory.getThreadMXBean();
+    long earlier = Clock.uptime();
+    String seconds = Files.readString(Path.of("/proc/uptime")).split(" ")[0];
+    long ms = Math.round(Double.parseDouble(seconds) * 1000);
+    assertTrue(seconds, earlier <= ms && ms <= Clock.uptime());
+    long before = meter.getCurrentThreadAllocatedBytes();
+    for (int i = 0; i < 1000; i++) {
+      Clock.uptime();
+    }
+    assertEquals(0, (meter.getCurrentThreadAllocatedBytes() - before) / 1000);
   }
 
   @Test
